@@ -6,7 +6,7 @@
 # Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
 # (docs/install.md).
 cmake_minimum_required(VERSION 3.25)
-project(tally VERSION 0.5.0 LANGUAGES CXX)
+project(tally VERSION 0.6.0 LANGUAGES CXX)
 include(GNUInstallDirs)
 
 set(CMAKE_CXX_STANDARD 20)

@@ -52,7 +52,7 @@ RUN_FIELDS = {
     # "reason" is null unless the run was inconclusive, in which case it says why. "faults" looks
     # like {"fired": 5, "idle": 2}: five planned faults took effect, and two did not.
     "reason": (TEXT, OR_NULL), "faults": OBJECT, "excused": OBJECT, "remarks": OBJECT,
-    "activity": LIST, "properties": LIST,
+    "activity": LIST, "properties": LIST, "work": OBJECT,
 }
 OPS_FIELDS = {"ok": NUMBER, "unknown": NUMBER, "rejected": NUMBER, "failed": NUMBER}
 VIOLATION_FIELDS = {"oracle": TEXT, "message": TEXT, "event": NUMBER, "fingerprint": TEXT,
@@ -64,6 +64,7 @@ SWEEP_FIELDS = {
     "answers": NUMBER, "answers_judged": NUMBER,
     "unsupported": NUMBER, "remarks": OBJECT, "activity": LIST, "properties": LIST, "digest": TEXT,
     "interrupted": bool, "required": LIST, "stories": LIST,
+    "known": OBJECT, "shortfalls": LIST, "work": OBJECT,
 }
 REPLAY_FIELDS = {
     "outcome": TEXT, "seed": NUMBER, "fingerprint": TEXT, "recorded": TEXT,

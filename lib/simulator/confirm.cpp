@@ -1,7 +1,6 @@
 #include "lib/simulator/confirm.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <deque>
@@ -11,14 +10,19 @@
 #include "lib/simulator/child_runner.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
+#include "lib/simulator/sweep_progress.h"
 #include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
 
 namespace tally::tools {
 namespace {
 
-sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
-                               const RunForResult& run) {
+bool is_known(const sim::RunSpec& spec, const sim::RunResult& result) {
+  return result.violation && known_as(spec.subject.known_failures, *result.violation) != nullptr;
+}
+
+sim::RunResult repeated_result(sim::RunSpec spec, sim::RunResult first, const RunForResult& run) {
+  spec.waits_for_recovery = false;
   sim::RunResult second = run(spec);
   first.cpu_ns += second.cpu_ns;
   if (second.digest == first.digest && fingerprint(second) == fingerprint(first)) return first;
@@ -41,6 +45,7 @@ std::string last_log_lines(sim::RunSpec spec) {
   constexpr uint64_t kWallNsMax = 300'000'000'000;
   const auto collect = [&](Channel& parent) {
     std::deque<std::string> lines;
+    spec.waits_for_recovery = false;
     spec.trace = [&](const sim::TraceLine& line) {
       if (line.is_log()) lines.push_back(to_string(line) + "\n");
       if (lines.size() > kLogLinesMax) lines.pop_front();
@@ -55,17 +60,13 @@ std::string last_log_lines(sim::RunSpec spec) {
 }  // namespace
 
 sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                             const RunForResult& run_shared) {
+                             const RunForResult& run_shared, RepeatCounts* repeated) {
+  constexpr int kRepeatCountMax = 3;
   sim::RunResult result = run_shared ? run_shared(spec) : run(spec);
-  if (!result.violation) return result;
-  result = repeated_result(spec, std::move(result), run);
-  if (run_shared && !result.violation) {
-    const uint64_t wasted_ns = result.cpu_ns;
-    result = run_confirmed(spec, run);
-    result.cpu_ns += wasted_ns;
-    if (!result.is_unsupported())
-      ++result.remarks["a run differs from that on a copy of its boot, and only the first counts"];
-    return result;
+  if (!result.violation || (repeated != nullptr && is_known(spec, result))) return result;
+  if (repeated == nullptr || (*repeated)[fingerprint(result)] < kRepeatCountMax) {
+    result = repeated_result(spec, std::move(result), run);
+    if (repeated != nullptr && result.violation) ++(*repeated)[fingerprint(result)];
   }
   if (!spec.params.disk().harsh() || !result.violation) return result;
   const sim::RunResult mild = run(without_harsh_disk(spec));
@@ -76,6 +77,7 @@ sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
 
 sim::RunSpec without_harsh_disk(sim::RunSpec spec) {
   spec.params.mutable_disk()->set_harsh(false);
+  spec.waits_for_recovery = false;
   return spec;
 }
 
@@ -100,14 +102,16 @@ Trial try_without_faults(const SweepOptions& options) {
     const std::string error = make_run_spec(options.subject, {}, kSeed, {}, spec);
     if (!error.empty()) return {.exit_code = kExitUsage, .failure = printable(error) + "\n"};
   }
-  const bool shows_progress = isatty(STDERR_FILENO) != 0;
-  if (shows_progress) fmt::print(stderr, "trying a run without faults");
+  SweepProgress progress{std::chrono::nanoseconds(options.progress_ns)};
   // Each run has its own process, whose id and addresses must not matter.
   const GoesOn is_in_time = for_ns(options.wall_ns_max);
   bool is_late = false;
   const auto run_once = [&](std::optional<uint64_t> stage) {
     ChildRunner runner(kNoWallLimitNs);
-    runner.is_cancelled = [&] { return is_late = options.wall_ns_max > 0 && !is_in_time(); };
+    runner.is_cancelled = [&] {
+      progress.show([] { return "trying a run without faults"; });
+      return is_late = options.wall_ns_max > 0 && !is_in_time();
+    };
     runner.begin(spec, stage);
     return runner.finish(spec);
   };
@@ -121,7 +125,7 @@ Trial try_without_faults(const SweepOptions& options) {
       trial.sharing_problem = "a copy of these programs does not run as they do";
     }
   }
-  if (shows_progress) fmt::print(stderr, "\r\x1b[K");
+  progress.clear();
   if (is_late) {
     return {
         .exit_code = kExitUndecided,
@@ -134,7 +138,15 @@ Trial try_without_faults(const SweepOptions& options) {
                sim::activity_text(trial.activity));
     std::fflush(stdout);
   }
-  if (result.is_ok()) return trial;
+  if (result.is_ok() || is_known(spec, result)) {
+    if (const std::string names = sim::isolated_nodes_text(trial.activity); !names.empty()) {
+      fmt::print(stderr,
+                 "{}: warning: these nodes exchange nothing with the others, so they may not form "
+                 "a cluster: {}\n",
+                 program_name(), names);
+    }
+    return trial;
+  }
   const std::string log = result.digest != 0 ? last_log_lines(spec) : "";
   const std::string& cluster = options.choice.cluster_file.empty() ? options.subject.cluster_file
                                                                    : options.choice.cluster_file;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -12,11 +13,16 @@ namespace tally::tools {
 
 using RunForResult = std::function<sim::RunResult(const sim::RunSpec&)>;
 
+// How often violations with each fingerprint have come again.
+using RepeatCounts = std::map<std::string, int>;
+
 // Returns run(spec). A violation is repeated first, and becomes "unsupported" if
 // the second run differs. On a harsh disk, its message gets harsh_disk_text(). If there is
-// `run_shared`, it makes the first run.
+// `run_shared`, it makes the first run. With `repeated`, neither known failures are repeated, nor
+// those that have come again a few times.
 sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                             const RunForResult& run_shared = nullptr);
+                             const RunForResult& run_shared = nullptr,
+                             RepeatCounts* repeated = nullptr);
 
 sim::RunSpec without_harsh_disk(sim::RunSpec spec);
 // Says whether the failure with this fingerprint needs the harsh disk. `mild` is how the run ends

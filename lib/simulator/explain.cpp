@@ -20,6 +20,7 @@
 #include "lib/simulator/load.h"
 #include "lib/simulator/merge.h"
 #include "lib/simulator/output.h"
+#include "lib/simulator/sweep_summary.h"
 #include "sim/plan/failure_id.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
@@ -37,8 +38,10 @@ constexpr size_t kLineCountMax = 60;
 // on success, and otherwise an error message.
 std::string prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& loaded,
                     sim::RunSpec& spec) {
+  std::string error = load_spec(choice, options, loaded, spec);
   spec.explain = true;
-  return load_spec(choice, options, loaded, spec);
+  spec.waits_for_recovery = false;  // a picture ends with the violation
+  return error;
 }
 
 // Adds the commands for the capsule of `run` in `directory`, and returns its path. Returns an empty
@@ -113,6 +116,7 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
   const std::string error = prepare(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
   if (const int code = prepare_files(options, spec.subject); code != kExitOk) return code;
+  spec.waits_for_recovery = true;
   fmt::print("seed {}: {}\n", spec.seed, run_title(options, loaded.scenario));
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                        uint64_t) {
@@ -190,6 +194,8 @@ int sweep_report_command(const SubjectChoice& choice, const std::string& source,
     return std::string();
   });
   if (!error.empty()) return usage_error(error);
+  for (const std::string& one : verdict_of(record, SweepScope::kWhole).shortfalls)
+    record.shortfalls.insert(one);
   if (!may_write_file(out) || !add_pictures(choice, capsules, out, record.failures))
     return kExitEnvironment;
   if (!write_text_file(out, sweep_html(record, program_name()))) return kExitEnvironment;

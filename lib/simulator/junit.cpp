@@ -100,6 +100,11 @@ std::vector<JunitCase> cases_of(const sim::SweepRecord& record, const SweepVerdi
     cases[place->second].name = one.name;
     places.erase(place);
   }
+  for (const auto& [text, count] : record.known) {
+    cases.push_back({"known", text, JunitCase::kSkipped, "the cluster file sets this failure aside",
+                     fmt::format("{} of {} failed in this way.\n", with_commas(count),
+                                 counted(record.seed_count, "run"))});
+  }
   const std::vector<std::string>& shortfalls = verdict.shortfalls;
   const std::string totals =
       verdicts_text(record, false) + checks_text(record) + untested_text(record);
@@ -119,17 +124,15 @@ std::string junit_document(const std::string& flags, const std::vector<JunitCase
     return std::to_string(std::ranges::count(cases, outcome, &JunitCase::outcome));
   };
   const std::string name = program_name() + flags;
-  const auto with_totals = [&](std::string_view element) {
-    return Xml(
-        element,
-        {{"name", name},
-         {"tests", std::to_string(cases.size())},
-         {"failures", count(JunitCase::kFailure)},
-         {"errors", count(JunitCase::kError)},
-         {"skipped", count(JunitCase::kSkipped)},
-         {"time", fmt::format("{}.{:03}", wall_ns / 1'000'000'000, wall_ns / 1'000'000 % 1000)}});
-  };
-  Xml suite = with_totals("testsuite");
+  const std::string tests = std::to_string(cases.size());
+  const std::string time =
+      fmt::format("{}.{:03}", wall_ns / 1'000'000'000, wall_ns / 1'000'000 % 1000);
+  Xml suite("testsuite", {{"name", name},
+                          {"tests", tests},
+                          {"failures", count(JunitCase::kFailure)},
+                          {"errors", count(JunitCase::kError)},
+                          {"skipped", count(JunitCase::kSkipped)},
+                          {"time", time}});
   for (const JunitCase& one : cases) {
     const char* element = one.outcome == JunitCase::kFailure ? "failure"
                           : one.outcome == JunitCase::kError ? "error"
@@ -141,7 +144,13 @@ std::string junit_document(const std::string& flags, const std::vector<JunitCase
                  : Xml(element, {{"message", one.headline}}, one.details));
     suite.add(test);
   }
-  return with_totals("testsuites").add(suite).document();
+  // The schema of Jenkins allows no further attributes here.
+  Xml all("testsuites", {{"name", name},
+                         {"tests", tests},
+                         {"failures", count(JunitCase::kFailure)},
+                         {"errors", count(JunitCase::kError)},
+                         {"time", time}});
+  return all.add(suite).document();
 }
 
 }  // namespace

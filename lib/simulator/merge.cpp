@@ -27,7 +27,7 @@ std::string inconsistency_in(const sim::SweepRecord& record, const std::string& 
   return {};
 }
 
-void print_merged_json(const sim::SweepRecord& record) {
+void print_merged_json(const sim::SweepRecord& record, const SweepVerdict& verdict) {
   for (const FailureKind& runs : kinds_of(record)) {
     const sim::FailedRun& shortest = *runs.front();
     const Json kind = Json::object({{"fingerprint", shortest.kind},
@@ -38,7 +38,7 @@ void print_merged_json(const sim::SweepRecord& record) {
     fmt::print("{}", kind.line());
   }
   Json summary = Json::object();
-  add_totals(record, summary);
+  add_totals(record, verdict, summary);
   fmt::print("{}", summary.add("missing", Json::array_of(missing_shards(record))).line());
   fmt::print(stderr, "{}", printable_lines(sim::properties_text(record.properties)));
 }
@@ -96,9 +96,9 @@ int merge_command(const MergeOptions& options) {
     });
     if (!error.empty()) return usage_error(error);
   }
-  (options.json ? print_merged_json : print_merged_text)(record);
-  std::fflush(stdout);
   const SweepVerdict verdict = verdict_of(record, SweepScope::kWhole);
+  options.json ? print_merged_json(record, verdict) : print_merged_text(record);
+  std::fflush(stdout);
   for (const std::string& shortfall : verdict.shortfalls) {
     fmt::print(stderr, "{}: {}\n", program_name(), printable(shortfall));
   }

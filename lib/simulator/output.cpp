@@ -12,6 +12,7 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/activity.h"
 #include "sim/replay/properties.h"
+#include "sim/replay/work_table.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -119,7 +120,14 @@ std::string advice_text(const RunResult& result, const sim::Subject& subject,
   }
   if (subject.has_programs()) {
     // There is nothing to shrink in an error of the cluster file.
-    if (exit_code(result) == kExitViolation) return shrink_advice(result.seed, flags);
+    if (result.violation && exit_code(result) == kExitViolation) {
+      const std::string* known = known_as(subject.known_failures, *result.violation);
+      return fmt::format("{} {}\n{}",
+                         known != nullptr ? "sweeps set this aside, because the cluster file has"
+                                          : "to set it aside in sweeps, add to the cluster file:",
+                         known_line(known != nullptr ? *known : fingerprint(result)),
+                         shrink_advice(result.seed, flags));
+    }
     return "hint: --trace text shows what the programs print, and --calls their system calls\n";
   }
   if (result.violation) {
@@ -173,7 +181,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
       with_commas(result.ops.ok), with_commas(result.ops.unknown), with_commas(result.ops.rejected),
       with_commas(result.ops.failed));
   if (fired == 0) text += sim::activity_text(result.activity);
-  text += properties_text(properties_of(result));
+  text += work_text(result.work) + properties_text(properties_of(result));
   if (result.violation) {
     const Violation& violation = *result.violation;
     text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", name_of(violation.oracle),
@@ -213,6 +221,7 @@ std::string result_json(const RunResult& result, const std::string& replay, uint
        {"excused", Json::object_of(result.excuses)},
        {"remarks", Json::object_of(result.remarks)},
        {"activity", sim::activity_json(result.activity)},
+       {"work", work_json(result.work)},
        {"properties", properties_json(properties_of(result))},
        {"replay", replay}});
   return all.line();
@@ -237,6 +246,12 @@ std::string shrink_advice(uint64_t seed, const std::string& flags) {
   return fmt::format(
       "next: {0} shrink --seed {1}{2} --out story.txtpb\n      {0} explain story.txtpb\n",
       program_name(), seed, flags);
+}
+
+std::string known_line(const std::string& text) {
+  std::string line = "known: \"";
+  for (const char c : printable(text)) line.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
+  return line + '"';
 }
 
 std::string printable_lines(std::string_view text) {

@@ -69,6 +69,9 @@ std::string run_flags(const std::string& cluster, const std::string& scenario,
 // Returns the commands that lead from a failing seed to its story.
 std::string shrink_advice(uint64_t seed, const std::string& flags);
 
+// Returns the line of a cluster file that sets aside the violations with this text.
+std::string known_line(const std::string& text);
+
 // Like printable(), but keeps the ends of lines.
 std::string printable_lines(std::string_view text);
 

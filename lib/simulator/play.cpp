@@ -199,6 +199,7 @@ class Debugger {
                                             static_cast<uint64_t>(scenario.seed()), {}, run.spec);
     if (!error.empty()) return refused(error);
     run.spec.explain = true;
+    run.spec.waits_for_recovery = false;
     runs_.push_back(std::move(run));
     return json(200, {{"run", runs_.size() - 1}});
   }

@@ -126,7 +126,7 @@ namespace {
 bool write_history(const std::string& path, const RunResult& result) {
   std::string text;
   for (const Operation& operation : result.history) write_history_line(operation, text);
-  return write_text_file(path, text.empty() ? result.jepsen_history : text);
+  return write_text_file(path, result.jepsen_history.empty() ? text : result.jepsen_history);
 }
 
 // Writes a scenario file that contains all random choices of the run explicitly. The user can then

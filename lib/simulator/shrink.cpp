@@ -199,6 +199,7 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
     });
   };
   const std::string expected = loaded.capsule ? fingerprint(*loaded.capsule) : std::string();
+  spec.waits_for_recovery = false;
   ShrinkResult result = shrink(spec, expected, hooks);
   if (!kept.expect().empty()) result.expectation = kept.expect(0);
   if (result.error.empty()) {
@@ -210,7 +211,7 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
           supervisor_of(spec.subject)
               .confirmed(
                   result.spec, [&](const RunSpec& one) { return runner.run(one); },
-                  [&](const RunSpec&) { return result.after; });
+                  [&](const RunSpec&) { return result.after; }, nullptr);
       if (is_shrink_interrupted == 0) result.after = confirmed;
     }
     if (fingerprint(result.after) != fingerprint(result.before)) {

@@ -41,7 +41,7 @@ class LinkedCode final : public Supervisor {
     return result.violation.has_value();
   }
   RunResult confirmed(const sim::RunSpec& spec, const RunForResult& /*run*/,
-                      const RunForResult& run_shared) const override {
+                      const RunForResult& run_shared, RepeatCounts* /*repeated*/) const override {
     return run_shared(spec);
   }
   Trial before_sweep(const SweepOptions& /*options*/) const override { return {}; }
@@ -63,8 +63,8 @@ class EmulatedPrograms final : public Supervisor {
   }
   bool spoils_process(const RunResult& result) const override { return result.is_unsupported(); }
   RunResult confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                      const RunForResult& run_shared) const override {
-    return run_confirmed(spec, run, run_shared);
+                      const RunForResult& run_shared, RepeatCounts* repeated) const override {
+    return run_confirmed(spec, run, run_shared, repeated);
   }
   Trial before_sweep(const SweepOptions& options) const override {
     return try_without_faults(options);

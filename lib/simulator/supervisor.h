@@ -44,7 +44,8 @@ class Supervisor {
 
   // See run_confirmed() and try_without_faults().
   virtual sim::RunResult confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                                   const RunForResult& run_shared) const = 0;
+                                   const RunForResult& run_shared,
+                                   RepeatCounts* repeated) const = 0;
   virtual Trial before_sweep(const SweepOptions& options) const = 0;
 };
 

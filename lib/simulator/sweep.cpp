@@ -26,6 +26,7 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
+#include "sim/replay/work_table.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -47,6 +48,7 @@ class Sweep {
 
   int run() {
     record_.parts.emplace_back().flags = flags_;
+    for (const std::string& text : options_.subject.known_failures) record_.known[text];
     trial_ = supervisor_of(options_.subject).before_sweep(options_);
     if (trial_.exit_code != kExitOk) {
       fmt::print(stderr, "{}: {}", program_name(), trial_.failure);
@@ -58,16 +60,18 @@ class Sweep {
     sigaction(SIGINT, &action, nullptr);
     sigaction(SIGTERM, &action, nullptr);
     const WorkerHooks hooks{[&](const RunResult& result) { add_result(result); },
-                            [&] { return should_stop(); },
+                            [&] { return should_stop(); }, [&] { return is_out_of_time(); },
                             [&] { progress_.show([&] { return progress_text(); }); }};
     if (!run_workers(options_, trial_.sharing_problem, hooks)) return kExitEnvironment;
     progress_.clear();
     complete_record();
     if (!options_.json) print_summary();
     if (options_.shrink_ns > 0 || !options_.junit_file.empty()) tell_stories();
-    save_json();
-    const SweepVerdict verdict =
-        verdict_of(record_, options_.shard.empty() ? SweepScope::kWhole : SweepScope::kShard);
+    const SweepScope scope = options_.shard.empty() ? SweepScope::kWhole : SweepScope::kShard;
+    const SweepVerdict verdict = verdict_of(record_, scope);
+    save_json(verdict);
+    for (const std::string& reason : undone_work(record_, scope))
+      fmt::print(stderr, "{}: {}\n", program_name(), reason);
     const bool is_written = write_junit(verdict);
     if (record_.is_interrupted) {
       fmt::print(stderr, "{}: interrupted; the summary covers only the seeds that had finished\n",
@@ -86,14 +90,17 @@ class Sweep {
   bool has_violation() const { return record_.count(RunResult::Verdict::kViolation) > 0; }
   bool has_stopped_early() const { return options_.stop_at_first && has_violation(); }
 
-  bool should_stop() const {
-    if (interrupted != 0 || has_stopped_early()) return true;
+  bool is_out_of_time() const {
     return options_.wall_ns_max > 0 && elapsed_ns() >= options_.wall_ns_max;
   }
+  bool should_stop() const { return interrupted != 0 || has_stopped_early() || is_out_of_time(); }
 
   void add_result(const RunResult& result) {
     ++record_.seed_count;
-    ++record_.verdicts[result.verdict];
+    const std::string* known =
+        result.violation ? known_as(options_.subject.known_failures, *result.violation) : nullptr;
+    ++(known != nullptr ? record_.known[*known] : record_.verdicts[result.verdict]);
+    add_work(result.work, record_.work);
     digest_sum_ += result.digest;
     record_.event_count += result.event_count;
     events_.push_back(result.event_count);
@@ -109,7 +116,7 @@ class Sweep {
       add_property(property, record_.properties);
     for (const auto& [first, second] : result.faults_coincided)
       ++record_.coincided[sim::fault_name(first) + "+" + sim::fault_name(second)];
-    if (!result.is_ok()) add_failure(result);
+    if (!result.is_ok() && known == nullptr) add_failure(result);
   }
 
   void add_failure(const RunResult& result) {
@@ -137,6 +144,8 @@ class Sweep {
       fmt::print("seed {}: {}: {}{}\n  commit {}{}\n  replay: {}\n", run.seed,
                  to_string(run.verdict), result.violation ? run.kind + "\n  " : "", run.message,
                  commit_id(), level_text(spec), run.replay);
+      if (result.violation && options_.subject.has_programs())
+        fmt::print("  to set it aside: {}\n", known_line(run.kind));
     }
     std::fflush(stdout);
     if (options_.out_directory.empty() || !has_spec) return;
@@ -231,7 +240,7 @@ class Sweep {
     std::fflush(stdout);
   }
 
-  void save_json() {
+  void save_json(const SweepVerdict& verdict) {
     // With this, `tallysim merge` checks that parallel jobs have covered each seed exactly once.
     const Json whole = Json::array({options_.whole_first_seed, options_.whole_last_seed});
     const Json swept =
@@ -241,7 +250,7 @@ class Sweep {
                                     ? Json()
                                     : Json::object({{"part", options_.shard}, {"of", whole}})}});
     Json summary = Json::object({{"swept", swept}});
-    add_totals(record_, summary);
+    add_totals(record_, verdict, summary);
     output_json(summary.add({{"events_median", median_events()},
                              {"activity", sim::activity_json(trial_.activity)},
                              {"digest", fmt::format("{:016x}", digest_sum_)}}));

@@ -10,6 +10,7 @@
 
 #include "core/text.h"
 #include "lib/simulator/output.h"
+#include "sim/replay/work_table.h"
 
 namespace tally::tools {
 namespace {
@@ -50,9 +51,20 @@ std::vector<std::string> missing_shards(const sim::SweepRecord& record) {
   return missing;
 }
 
+std::vector<std::string> undone_work(const sim::SweepRecord& record, SweepScope scope) {
+  std::vector<std::string> reasons = neglected_requests(record.work);
+  if (scope == SweepScope::kWhole) {
+    for (const std::string& reason : neglected_faults(record.work)) reasons.push_back(reason);
+    if (record.known_count() > 0 && record.known_count() == record.seed_count)
+      reasons.emplace_back("every run has ended with a known failure");
+  }
+  for (std::string& reason : reasons) reason.insert(0, "the sweep is vacuous: ");
+  return reasons;
+}
+
 SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope) {
   std::vector<std::string> shortfalls;
-  if (record.seed_count == 0) shortfalls.emplace_back("no seed has finished");
+  if (record.seed_count == 0) shortfalls.emplace_back(sim::kNoSeedFinished);
   if (record.is_interrupted) shortfalls.emplace_back("a signal has interrupted the sweep");
   if (scope == SweepScope::kWhole) {
     for (const std::string& shard : missing_shards(record))
@@ -62,7 +74,12 @@ SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope) {
         shortfalls.push_back("no run has reached the required " + name);
     }
   }
-  if (record.failures.empty() && record.count(Verdict::kOk) < record.seed_count)
+  for (const std::string& reason : undone_work(record, scope)) shortfalls.push_back(reason);
+  for (const std::string& of_part : record.shortfalls) {
+    if (std::ranges::count(shortfalls, of_part) == 0) shortfalls.push_back(of_part);
+  }
+  if (record.failures.empty() &&
+      record.count(Verdict::kOk) + record.known_count() < record.seed_count)
     shortfalls.emplace_back("some runs are not ok, but their lines are missing");
   for (const Verdict worst : {Verdict::kViolation, Verdict::kUnsupported}) {
     if (record.count(worst) > 0 ||
@@ -72,7 +89,7 @@ SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope) {
   return {record.failures.empty() && shortfalls.empty() ? kExitOk : kExitUndecided, shortfalls};
 }
 
-void add_totals(const sim::SweepRecord& record, Json& summary) {
+void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, Json& summary) {
   Json seen = Json::object();
   for (const auto& [name, count] : record.seen) {
     if (count > 0) seen.add(name, count);
@@ -86,7 +103,10 @@ void add_totals(const sim::SweepRecord& record, Json& summary) {
   }
   summary.add("seeds", record.seed_count);
   for (const auto& [verdict, key] : sim::kVerdictKeys) summary.add(key, record.count(verdict));
-  summary.add({{"interrupted", record.is_interrupted},
+  summary.add({{"known", Json::object_of(record.known)},
+               {"interrupted", record.is_interrupted},
+               {"shortfalls", Json::array_of(judged.shortfalls)},
+               {"work", work_json(record.work)},
                {"events", record.event_count},
                {"wall_ns", record.wall_ns},
                {"cpu_ns", record.cpu_ns},
@@ -103,13 +123,14 @@ void add_totals(const sim::SweepRecord& record, Json& summary) {
 }
 
 std::string verdicts_text(const sim::SweepRecord& record, bool always_shows_unsupported) {
-  return fmt::format("{}: {} ok, {}, {} vacuous, {} undecided{}\n",
+  return fmt::format("{}: {} ok, {}, {} vacuous, {} undecided{}{}\n",
                      counted(record.seed_count, "seed"), record.count(Verdict::kOk),
                      counted(record.count(Verdict::kViolation), "violation"),
                      record.count(Verdict::kVacuous), record.count(Verdict::kUndecided),
                      always_shows_unsupported || record.count(Verdict::kUnsupported) > 0
                          ? fmt::format(", {} unsupported", record.count(Verdict::kUnsupported))
-                         : "");
+                         : "",
+                     record.known.empty() ? "" : fmt::format(", {} known", record.known_count()));
 }
 
 std::string checks_text(const sim::SweepRecord& record) {
@@ -120,8 +141,12 @@ std::string checks_text(const sim::SweepRecord& record) {
         counted(record.answer_count, "answer"), record.answer_count == 1 ? "was" : "were",
         with_commas(record.judged_answer_count));
   }
-  return text + sim::properties_text(record.properties) + excuses_text(record.excused) +
-         remarks_text(record.remarks);
+  for (const auto& [known, count] : record.known) {
+    text += count > 0 ? fmt::format("known, {}: {}\n", counted(count, "time"), printable(known))
+                      : fmt::format("remark: {} has set no run aside\n", known_line(known));
+  }
+  return text + work_text(record.work) + sim::properties_text(record.properties) +
+         excuses_text(record.excused) + remarks_text(record.remarks);
 }
 
 std::string untested_text(const sim::SweepRecord& record) {

@@ -28,9 +28,11 @@ struct SweepVerdict {
   std::vector<std::string> shortfalls = {};
 };
 SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope);
+// Those of its shortfalls which say that the sweep has not done what its cluster file asks for.
+std::vector<std::string> undone_work(const sim::SweepRecord& record, SweepScope scope);
 
 // Adds the fields that the summaries of a sweep and of a merge share.
-void add_totals(const sim::SweepRecord& record, sim::Json& summary);
+void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, sim::Json& summary);
 
 // The parts of a summary for people, in their order. All but the first may be empty.
 std::string verdicts_text(const sim::SweepRecord& record, bool always_shows_unsupported);

@@ -4,12 +4,15 @@
 #include <sys/mman.h>
 #include <sys/wait.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <chrono>
 #include <csignal>
 #include <cstring>
 #include <memory>
 #include <new>
+#include <utility>
 
 #include "lib/simulator/output.h"
 #include "lib/simulator/seed_queue.h"
@@ -18,6 +21,8 @@
 
 namespace tally::tools {
 namespace {
+
+using WallClock = std::chrono::steady_clock;
 
 constexpr uint64_t kNoSeed = ~uint64_t{0};
 
@@ -43,6 +48,7 @@ int work(const SweepOptions& options, const std::string& sharing_problem, Shared
   SharedRuns runs(options.scenario, sharing_problem);
   const auto run_alone = [&](const sim::RunSpec& spec) { return runs.run_alone(spec); };
   const auto run_shared = [&](const sim::RunSpec& spec) { return runs.run(spec); };
+  RepeatCounts repeated;
   while (const std::optional<uint64_t> taken = shared.seeds.take(worker)) {
     const uint64_t seed = *taken;
     shared.running[worker].store(seed);
@@ -51,7 +57,7 @@ int work(const SweepOptions& options, const std::string& sharing_problem, Shared
         sim::make_run_spec(options.subject, options.scenario, seed, options.assignments, spec);
     sim::RunResult result;
     if (error.empty()) {
-      result = supervisor_of(options.subject).confirmed(spec, run_alone, run_shared);
+      result = supervisor_of(options.subject).confirmed(spec, run_alone, run_shared, &repeated);
     } else {
       result.seed = seed;
       result.set_verdict(sim::RunResult::Verdict::kUndecided,
@@ -73,6 +79,7 @@ struct Worker {
   std::unique_ptr<Child> child;      // null if it has ended
   Supervisor::Watch watch;           // of its current run
   uint64_t reported_seed = kNoSeed;  // the last seed whose result it has sent
+  WallClock::time_point busy_since = WallClock::now();
 };
 
 class Workers {
@@ -95,6 +102,7 @@ class Workers {
       if (!start_worker(number)) return false;
     }
     collect();
+    if (hooks_.is_out_of_time()) report_stuck_seeds();
 #ifdef TALLY_COVERAGE
     shared_->seeds.close();
     for (const Worker& worker : workers_) {
@@ -136,11 +144,33 @@ class Workers {
     }
   }
 
+  // A seed that was just unlucky to begin last says nothing, and is left out.
+  void report_stuck_seeds() {
+    if (!slowest_) return;
+    for (unsigned number = 0; number < workers_.size(); ++number) {
+      const Worker& worker = workers_[number];
+      const WallClock::duration busy = WallClock::now() - worker.busy_since;
+      sim::RunResult result;
+      result.seed = shared_->running[number].load();
+      if (!worker.child || result.seed == kNoSeed || result.seed == worker.reported_seed ||
+          busy < std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_))
+        continue;
+      result.set_verdict(
+          sim::RunResult::Verdict::kUndecided,
+          fmt::format("the run seems stuck: --for has ended it after {} s, and the slowest other "
+                      "one has taken {} ms",
+                      busy / std::chrono::seconds(1), *slowest_ / std::chrono::milliseconds(1)));
+      hooks_.on_result(result);
+    }
+  }
+
   void attend_to(unsigned number) {
     Worker& worker = workers_[number];
     while (const std::optional<std::string> bytes = worker.child->take_message()) {
       const sim::RunResult result = unpack_result(*bytes);
       worker.reported_seed = result.seed;
+      const WallClock::time_point began = std::exchange(worker.busy_since, WallClock::now());
+      slowest_ = std::max(slowest_, std::optional(worker.busy_since - began));
       worker.watch = supervisor_.watch(worker.child->pid(), kNoWallLimitNs);
       hooks_.on_result(result);
     }
@@ -167,6 +197,7 @@ class Workers {
   const Supervisor& supervisor_ = supervisor_of(options_.subject);
   Shared* shared_ = nullptr;
   std::vector<Worker> workers_;
+  std::optional<WallClock::duration> slowest_;  // of the seeds that have finished
 };
 
 }  // namespace

@@ -12,7 +12,8 @@ namespace tally::tools {
 struct WorkerHooks {
   std::function<void(const sim::RunResult&)> on_result;
   std::function<bool()> should_stop;
-  std::function<void()> on_tick;  // at least five times a second
+  std::function<bool()> is_out_of_time;  // then seeds that seem stuck are reported as undecided
+  std::function<void()> on_tick;         // at least five times a second
 };
 
 // Returns when all seeds are reported, or when it should stop. Prints the error, and returns false,

@@ -70,6 +70,10 @@ std::string_view symptom_in(std::string_view oracle, std::string_view clause) {
   return clause.substr(without_symptom(oracle, clause).size());
 }
 
+bool has_first_parts(std::string_view text, std::string_view parts) {
+  return text == parts || text.starts_with(std::string(parts).append(kPartMark));
+}
+
 }  // namespace
 
 std::string with_symptom(std::string_view clause, std::string_view symptom) {
@@ -84,9 +88,8 @@ std::string_view without_symptom(std::string_view oracle, std::string_view claus
 
 bool is_expected_failure(std::string_view oracle, std::string_view expected,
                          std::string_view found) {
-  const std::string_view symptom = symptom_in(oracle, expected);
   return failure_id(oracle, expected) == failure_id(oracle, found) &&
-         (symptom.empty() || symptom == symptom_in(oracle, found));
+         has_first_parts(symptom_in(oracle, found), symptom_in(oracle, expected));
 }
 
 bool is_expected_failure(std::string_view expected, std::string_view found) {
@@ -94,7 +97,7 @@ bool is_expected_failure(std::string_view expected, std::string_view found) {
   if (expected == found || mark == found.npos) return expected == found;
   const size_t begin = mark + kPartMark.size();
   const std::string_view kind = without_symptom(found.substr(0, mark), found.substr(begin));
-  return expected == found.substr(0, begin + kind.size());
+  return expected.size() >= begin + kind.size() && has_first_parts(found, expected);
 }
 
 std::string failure_id(std::string_view oracle, std::string_view clause) {

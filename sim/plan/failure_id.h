@@ -23,7 +23,7 @@ std::string with_symptom(std::string_view clause, std::string_view symptom);
 std::string_view without_symptom(std::string_view oracle, std::string_view clause);
 
 // Returns true if `found` is the failure that a capsule or scenario expects. If that names no
-// symptom, any will do.
+// symptom, any will do, and if it names only the first parts of one, any others may follow.
 bool is_expected_failure(std::string_view oracle, std::string_view expected,
                          std::string_view found);
 // The same for two fingerprints, which have the form "oracle: clause", or are a verdict.

@@ -90,6 +90,7 @@ void draw_disk(const ParamDrawer& drawer, int64_t election_ms, Params::Disk& dis
   disk.set_write_us_min(0);
   disk.set_batch_bytes(drawer.one_of("disk.batch_bytes", {512, 4096, 1048576}));
   disk.set_harsh(false);
+  disk.set_written_back(false);
   disk.set_bytes_per_ms(0);
   disk.set_crash_copies(drawer.one_of("disk.crash_copies", {0, 0, 0, 0, 1, 3}));
 }

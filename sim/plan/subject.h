@@ -75,6 +75,8 @@ struct Subject {
 
   // What a sweep must find in RunResult::reached.
   std::vector<std::string> required_states = {};
+  // A violation whose fingerprint contains one of these texts does not fail a sweep.
+  std::vector<std::string> known_failures = {};
   // The absolute path of the file that describes this subject, or "" if it is built in.
   std::string cluster_file = {};
   // What the cluster file may not mean as it is written, for the user.

@@ -312,6 +312,10 @@ void FileTree::link(const Found& at, const InodePtr& inode) {
   require_writable(*at.directory);
   kernel_.volume.begin_change(*at.directory);
   require(inode->place == at.directory->place, EXDEV);
+  if (kernel_.volume.copies_on_write(*inode) && kernel_.volume.free_bytes(*inode) == 0) {
+    kernel_.note_disk_trouble();
+    throw Errno{ENOSPC};
+  }
   set_entry(at, inode);
   kernel_.volume.record_names({{at.directory, at.name, inode}}, "the creation of " + inode->path(),
                               nullptr);
@@ -361,9 +365,10 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
 uint64_t FileTree::reserve(const InodePtr& file, uint64_t begin, uint64_t end, bool wants_all) {
   constexpr uint64_t kFileBytesMax = uint64_t{16} << 40;  // of ext4
   require(end <= kFileBytesMax, EFBIG);
-  if (file->blocks.reach(begin, 0) >= end) return end;
-  const uint64_t reached =
-      std::min(end, file->blocks.reach(begin, kernel_.volume.free_bytes(*file)));
+  const Blocks none;
+  const Blocks& owned = !wants_all && kernel_.volume.copies_on_write(*file) ? none : file->blocks;
+  if (owned.reach(begin, 0) >= end) return end;
+  const uint64_t reached = std::min(end, owned.reach(begin, kernel_.volume.free_bytes(*file)));
   if (reached < end) kernel_.note_disk_trouble();
   require(wants_all ? reached == end : reached > begin, ENOSPC);
   file->blocks.add(begin, reached);

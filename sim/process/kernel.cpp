@@ -2,6 +2,8 @@
 
 #include <sys/mman.h>
 
+#include <algorithm>
+
 #include "core/check.h"
 #include "sim/process/socket.h"
 
@@ -103,16 +105,29 @@ void Kernel::lack(const std::string& what, int error) {
 }
 
 int Kernel::refuse(const std::string& what, int error) {
-  ++refusals[what];
+  const int command = current != nullptr ? current->process->command : 0;
+  refusals[what] = std::max(refusals[what], ++refusals_by_command[{command, what}]);
   first_refusals.try_emplace(what, Moment{call_count, now_ns(), disk_trouble_count});
   return -error;
 }
 
+namespace {
+
+bool is_recent(const Kernel& kernel, const Kernel::Moment& when) {
+  return kernel.call_count <= when.call_count + 1000 &&
+         kernel.now_ns() <= when.ns + kSecondNs / 10 &&
+         kernel.disk_trouble_count <= when.disk_trouble_count;
+}
+
+}  // namespace
+
+void Kernel::forget_recent_refusals() {
+  std::erase_if(first_refusals, [&](const auto& one) { return is_recent(*this, one.second); });
+}
+
 void Kernel::blame_recent_refusals() {
   for (const auto& [what, when] : first_refusals) {
-    if (call_count > when.call_count + 1000 || now_ns() > when.ns + kSecondNs / 10 ||
-        disk_trouble_count > when.disk_trouble_count)
-      continue;
+    if (!is_recent(*this, when)) continue;
     ++lacks[what];
     remark("the program fails just after it has found that the simulator lacks " + what);
   }

@@ -190,6 +190,8 @@ struct Kernel {
   // been refused `what`, and has not met a failing disk since, then that counts as a lack.
   int refuse(const std::string& what, int error);
   void blame_recent_refusals();
+  // A new start is not to blame for what an earlier one was refused just before its end.
+  void forget_recent_refusals();
   // The current process learns that the disk is full or failing.
   void note_disk_trouble() {
     if (current != nullptr && current->process->command == 0) ++disk_trouble_count;
@@ -264,6 +266,7 @@ struct Kernel {
   };
   std::map<std::string, Moment> first_refusals;
   std::map<std::string, uint64_t> refusals;
+  std::map<std::pair<int, std::string>, uint64_t> refusals_by_command;
   std::string breakdown;
 };
 

@@ -143,6 +143,7 @@ std::string Machine::start(const ProgramStart& start) {
   CHECK(!is_running() && !start.arguments.empty());
   kernel_->exit.reset();
   kernel_->stop_signal = 0;
+  kernel_->forget_recent_refusals();
   try {
     if (kernel_->breakdown.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {

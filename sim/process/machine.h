@@ -49,6 +49,12 @@ int fork_without_machines();
 inline constexpr std::string_view kSdkDirectory = "/run/antithesis";
 inline constexpr std::string_view kSdkOutput = "/run/antithesis/sdk.jsonl";
 
+struct Crash {
+  std::string program;  // without its folder
+  int signal = 0;
+  bool is_of_command = false;
+};
+
 struct MachineOptions {
   uint64_t seed = 0;
   uint32_t number = 0;  // in `tcp`
@@ -75,8 +81,10 @@ struct MachineOptions {
   // The callbacks must not call the machine.
   // A line, without its end, that a program has written to the descriptor 1 or 2.
   std::function<void(int descriptor, std::string_view line)> on_line{};
-  // A sentence for the story: what a power loss has taken, or which thread stalls.
+  // A sentence for the story, such as which thread stalls.
   std::function<void(const std::string& text)> on_remark{};
+  // A process has died of a signal for its own fault.
+  std::function<void(const Crash&)> on_crash{};
   // If set, gets each system call as text.
   std::function<void(const std::string& text)> on_call{};
   // If set, the machine has /usr/lib/libvoidstar.so, which Antithesis's SDKs look for. This gets
@@ -171,6 +179,7 @@ class Machine {
   // They got an error, and have gone on.
   const std::map<std::string, uint64_t>& lacks() const;
   // The same for what some real machines lack too, such as "IPv6". Most programs do without.
+  // The program and each command count apart, and this has the highest of these counts.
   const std::map<std::string, uint64_t>& refusals() const;
   // Not empty if the machine cannot go on, for example after a loop that never yields. It then has
   // no processes.

@@ -2,6 +2,7 @@
 // for us, since it resets the handler of a blocked SIGSEGV, which every trapped RDTSC raises.
 #include <ucontext.h>
 
+#include <array>
 #include <cstring>
 
 #include "sim/process/kernel.h"
@@ -85,6 +86,17 @@ void interrupt_wait(Kernel& kernel, Thread& thread, const SignalAction& action) 
   thread.task->registers.rip -= 2;
 }
 
+void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
+  constexpr std::array kFaults = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP};
+  if (is_own && std::ranges::count(kFaults, signal) > 0) {
+    const Crash crash{process.program.substr(process.program.rfind('/') + 1), signal,
+                      process.command != 0};
+    if (kernel.options.on_crash) kernel.options.on_crash(crash);
+    if (!crash.is_of_command && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
+  }
+  kernel.end_process(process, signal);
+}
+
 void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
   Process& process = *thread.process;
   const SignalAction& action = process.actions[static_cast<size_t>(info.si_signo)];
@@ -94,7 +106,9 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
     kernel.options.on_call(fmt::format("[{}] gets signal {}", thread.tid, info.si_signo));
   }
   if (action.is_default()) {
-    if ((bit & kStopping) == 0) return kernel.end_process(process, info.si_signo);
+    // The kernel's own signals have positive codes.
+    const bool is_own = info.si_code > 0 || info.si_pid == process.pid;
+    if ((bit & kStopping) == 0) return end_by_signal(kernel, process, info.si_signo, is_own);
     process.is_stopped = true;
     return;
   }
@@ -103,7 +117,7 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
     if (thread.wait) interrupt_wait(kernel, thread, action);
     enter_handler(thread, info, mask);
   } catch (const Errno&) {
-    kernel.end_process(process, SIGSEGV);  // the stack is full
+    end_by_signal(kernel, process, SIGSEGV, /*is_own=*/true);  // the stack is full
   }
 }
 

@@ -348,6 +348,10 @@ uint64_t Volume::free_bytes(const Inode& inode) const {
   return std::min(disk_->free_bytes(), kBytes - std::min(kBytes, used_bytes()));
 }
 
+bool Volume::copies_on_write(const Inode& inode) const {
+  return holds(inode) && !is_preparing_ && disk_->is_copy_on_write();
+}
+
 uint64_t Volume::used_bytes() const {
   uint64_t sum = 0;
   for (const InodePtr& file : files()) {

@@ -64,6 +64,8 @@ class Volume final : private DiskContent {
   // Forgets what only the cache has, because its sync has failed.
   void drop_clean_pages(const InodePtr& file);
   uint64_t free_bytes(const Inode& inode) const;
+  // True while even an overwrite and a new name need room.
+  bool copies_on_write(const Inode& inode) const;
 
   // Makes old changes durable, as Linux does unasked.
   void write_back();

@@ -6,6 +6,7 @@
 #include "core/user_text.h"
 #include "sim/programs/program_data.h"
 #include "sim/replay/properties.h"
+#include "sim/world/fault_runner.h"
 
 namespace tally::sim {
 namespace {
@@ -49,7 +50,7 @@ std::string place_and_details(const Datum& assertion) {
 }
 
 // Returns false if it lacks something.
-bool read_assertion(Programs& programs, uint32_t number, const Datum& assertion) {
+bool read_assertion(Programs& programs, Who who, const Datum& assertion) {
   const std::optional<Property::Kind> kind = kind_in(assertion);
   std::string message = text_in(assertion, "message");
   if (message.empty()) message = text_in(assertion, "id");
@@ -69,39 +70,45 @@ bool read_assertion(Programs& programs, uint32_t number, const Datum& assertion)
   const std::string text =
       fmt::format("{} '{}' is {}{}", kind_name(*kind), message, has_condition ? "false" : "reached",
                   place_and_details(assertion));
-  programs.say(number, fit_for_verdict(text));
-  programs.report({{Oracle::kAssertion, message,
-                    fmt::format("{}: {}", to_string(programs.who(number)), text)}});
+  programs.say(who, fit_for_verdict(text));
+  programs.report({{Oracle::kAssertion, message, fmt::format("{}: {}", to_string(who), text)}});
   return true;
 }
 
 }  // namespace
 
-bool read_sdk_line(Programs& programs, uint32_t number, std::string_view line) {
-  programs.has_seen_sdk = true;
+bool read_sdk_line(Programs& programs, Who who, std::string_view line) {
   if (trimmed(line).empty()) return false;
   const std::optional<Datum> object = object_in(line);
   const Datum* assertion = object ? object->find("antithesis_assert") : nullptr;
-  if (!object || (assertion != nullptr && !read_assertion(programs, number, *assertion))) {
+  if (!object || (assertion != nullptr && !read_assertion(programs, who, *assertion))) {
     // A program that is killed can leave half a line. But a whole one may hide a false assertion.
     if (line.find("antithesis_assert") != std::string_view::npos &&
-        (object || trimmed(line).ends_with("}}"))) {
+        (object || trimmed(line).ends_with("}}") || !programs.faults.has_begun())) {
       programs.oracles.give_up(
           fmt::format("{} reports an assertion that is no JSON, or lacks a known assert_type, or a "
                       "condition of true or false: {}",
-                      to_string(programs.who(number)), fit_for_verdict(line)));
+                      to_string(who), fit_for_verdict(line)));
     }
     ++programs.remarks["a line for Antithesis is no object of JSON"];
     return false;
   }
   if (const Datum* setup = object->find("antithesis_setup")) {
-    programs.say(number, "says that the set-up is complete");
+    programs.say(who, "says that the set-up is complete");
     return text_in(*setup, "status") == "complete";
   }
   if (!object->items.empty() && !object->items[0].text.starts_with("antithesis_")) {
-    programs.say(number, "reports the event " + fit_for_verdict(line));
+    programs.say(who, "reports the event " + fit_for_verdict(line));
   }
   return false;
+}
+
+bool read_printed_assertion(Programs& programs, Who who, std::string_view line) {
+  line = trimmed(line);
+  if (!line.starts_with('{') || !trimmed(line.substr(1)).starts_with("\"antithesis_assert\""))
+    return false;
+  read_sdk_line(programs, who, line);
+  return true;
 }
 
 }  // namespace tally::sim

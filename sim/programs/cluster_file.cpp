@@ -59,6 +59,7 @@ class ClusterReader {
     read_model();
     if (error_.empty()) read_requests();
     read_admissions();
+    read_known_failures();
     setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
     setup_.mounts = real_.mounts();
     setup_.warnings.insert(real_.warnings().begin(), real_.warnings().end());
@@ -241,9 +242,28 @@ class ClusterReader {
     setup_.data_nodes = {0};
   }
 
-  // The file's own rules and assertions can have any name, so a strange one is no error.
   void read_admissions() {
-    setup_.admitted = {file_.admits().begin(), file_.admits().end()};
+    for (int i = 0; i < file_.admits_size(); ++i) {
+      admit(fmt::format("admits[{}]", i), file_.admits(i), {});
+    }
+    for (int i = 0; i < file_.admits_after_size(); ++i) {
+      const std::string field = fmt::format("admits_after[{}]", i);
+      const ClusterFile::Admission& admission = file_.admits_after(i);
+      if (admission.rule().empty() || admission.faults().empty()) {
+        refuse(field, "admits_after needs a `rule`, and the `faults` that may break it");
+      }
+      std::set<FaultKind> kinds;
+      for (int k = 0; k < admission.faults_size(); ++k) {
+        refuse(fmt::format("{}.faults[{}]", field, k), kind_error(admission.faults(k)));
+        kinds.insert(admission.faults(k));
+      }
+      admit(field, admission.rule(), kinds);
+    }
+  }
+
+  // The file's own rules and assertions can have any name, so a strange one is no error.
+  void admit(const std::string& field, const std::string& rule, const std::set<FaultKind>& kinds) {
+    setup_.admitted.emplace(rule, kinds);
     const bool has_log = setup_.model != nullptr && setup_.model->shape == ClientModel::Shape::kLog;
     std::vector<std::string> built_in;
     std::vector<std::string> judged;
@@ -253,15 +273,40 @@ class ClusterReader {
           (oracle.oracle == Oracle::kEventualConsistency && setup_.is_eventual))
         judged.insert(judged.end(), oracle.clauses.begin(), oracle.clauses.end());
     }
-    for (int i = 0; i < file_.admits_size(); ++i) {
-      const std::string& rule = file_.admits(i);
-      if (std::ranges::count(judged, rule) > 0 ||
-          (closest_word(rule, built_in).empty() && std::ranges::count(built_in, rule) == 0))
-        continue;
-      warn(fmt::format("admits[{}]", i),
-           fmt::format("{} is no built-in rule that this file can admit{}{}", excerpt(rule),
-                       judged.empty() ? "" : "; those are: ", fmt::join(judged, "; ")));
+    const auto has_it = [&](const std::string& one) { return one.find(rule) != one.npos; };
+    const bool seems_built_in = !closest_word(rule, built_in).empty() ||
+                                std::ranges::count(built_in, rule) > 0 ||
+                                std::ranges::any_of(judged, has_it);
+    if (std::ranges::count(judged, rule) > 0 || !seems_built_in) return;
+    warn(field, fmt::format("{} is no built-in rule that this file can admit{}{}", excerpt(rule),
+                            judged.empty() ? "" : "; those are: ", fmt::join(judged, "; ")));
+  }
+
+  std::string part_of_line(const std::string& field, const char* name, std::string text) {
+    if (trimmed(text).empty() || text.find('\n') != std::string::npos) {
+      refuse(field, fmt::format("{} must be a part of one line", name));
     }
+    return text;
+  }
+
+  void read_known_failures() {
+    for (int i = 0; i < file_.known_size(); ++i) {
+      setup_.known_failures.push_back(
+          part_of_line(fmt::format("known[{}]", i), "known", file_.known(i)));
+    }
+  }
+
+  std::string with_small_request_placeholders(const std::string& field, const std::string& text) {
+    std::string all;
+    for (size_t begin = 0; begin < text.size();) {
+      const size_t end = std::min(text.find(' ', begin + 1), text.size());
+      const size_t word = std::min(text.find_first_not_of(' ', begin), end);
+      all += text.substr(begin, word - begin) +
+             with_small_placeholders(text.substr(word, end - word), request_placeholders());
+      begin = end;
+    }
+    warn_of_capitals(field, all, request_placeholders());
+    return all;
   }
 
   void read_requests() {
@@ -276,9 +321,10 @@ class ClusterReader {
     for (int i = 0; i < file_.request_size(); ++i) {
       const ClusterFile::Request& request = file_.request(i);
       const std::string field = fmt::format("request[{}]", i);
-      const CleanText sample = final_request_from(request.text(), "k0");
+      const std::string text = with_small_request_placeholders(field, request.text());
+      const CleanText sample = final_request_from(text, "k0");
       setup_.requests.push_back(
-          {.text = request.text(),
+          {.text = text,
            .weight = within(field + ".weight", request.weight(), 0, 1'000'000),
            .is_read = model != nullptr && !model->reader_changes_state &&
                       call_in(sample.text).function == model->reader,
@@ -313,11 +359,16 @@ class ClusterReader {
     if (number >= kinds_.size()) values_["node"] = machine_ip(setup_.node_of_client(id));
   }
 
-  std::string filled(const std::string& field, const std::string& text) {
-    if (text.find('\0') != std::string::npos) refuse(field, "the text contains a zero byte");
-    for (const std::string& name : placeholders_in_capitals(text, values_)) {
+  void warn_of_capitals(const std::string& field, const std::string& text,
+                        const Placeholders& values) {
+    for (const std::string& name : placeholders_in_capitals(text, values)) {
       warn(field, name + " stays as it is; placeholders have small letters");
     }
+  }
+
+  std::string filled(const std::string& field, const std::string& text) {
+    if (text.find('\0') != std::string::npos) refuse(field, "the text contains a zero byte");
+    warn_of_capitals(field, text, values_);
     CleanText result = fill_placeholders(text, values_);
     refuse(field, result.error);
     return std::move(result.text);
@@ -357,6 +408,11 @@ class ClusterReader {
       if (value.starts_with('"') || value.starts_with('\'') ||
           value.find('$') != std::string::npos) {
         warn(field, excerpt(value) + " stays as it is, because no shell reads it");
+      }
+      if (name == "ANTITHESIS_OUTPUT_DIR" || name == "ANTITHESIS_SDK_LOCAL_OUTPUT") {
+        if (value != all[name])
+          warn(field, name + " stays " + all[name] + ", where assertions are judged");
+        continue;
       }
       all[name] = name == "ASAN_OPTIONS" ? all[name] + ":" + value : value;
       real_.show(value);
@@ -425,9 +481,11 @@ class ClusterReader {
     }
     launch.leads_when = filled(group + ".leads_when", kind.leads_when());
     launch.ready_when = filled(group + ".ready_when", kind.ready_when());
-    if (kind.has_ready_when() &&
-        (launch.ready_when.empty() || launch.ready_when.find('\n') != std::string::npos)) {
-      refuse(group + ".ready_when", "ready_when must be a part of one line");
+    if (kind.has_ready_when()) part_of_line(group + ".ready_when", "ready_when", launch.ready_when);
+    for (int i = 0; i < kind.fails_when_size(); ++i) {
+      const std::string field = fmt::format("{}.fails_when[{}]", group, i);
+      launch.fails_when.push_back(
+          part_of_line(field, "fails_when", filled(field, kind.fails_when(i))));
     }
     if (kind.has_prepare()) launch.prepare = command_of(group + ".prepare", kind.prepare(), launch);
     if (kind.has_probe()) launch.probe = command_of(group + ".probe", kind.probe(), launch);
@@ -474,25 +532,33 @@ class ClusterReader {
     if (kind.has_redis_port()) {
       refuse("clients.redis_port", "redis_port is for the built-in client; remove it or `run`");
     }
-    if (setup_.is_eventual) {
+    if (!kind.free() && print_text(kind).find("{node}") != std::string::npos) {
       setup_.readers.resize(setup_.data_nodes.size());
-      if (print_text(kind).find("{node}") == std::string::npos) {
-        refuse("clients",
-               "for eventual consistency, each client must read at its own node: give it {node}");
-      }
+    } else if (setup_.is_eventual && !kind.free()) {
+      refuse("clients",
+             "for eventual consistency, each client must read at its own node: give it {node}");
     }
     // One more client makes the final reads.
     for (size_t client = 0; client <= kProgramClientsMax; ++client) {
       enter_machine(kinds_.size() + client, client);
       if (!error_.empty()) return;
       setup_.clients.push_back(launch_of("clients", kind, "clients.run", kind.run()));
-      for (size_t i = 0; i < setup_.readers.size(); ++i) {
-        values_["node"] = machine_ip(setup_.data_nodes[i]);
-        setup_.readers[i].push_back(launch_of("clients", kind, "clients.run", kind.run()));
-      }
+      if (error_.empty()) add_readers();
       // A file such as {here}/key{id} need not exist for clients that only --set can add.
       if (std::cmp_greater(client, setup_.client_count - (kind.free() ? 1 : 0))) error_.clear();
     }
+  }
+
+  void add_readers() {
+    for (size_t i = 0; i < setup_.readers.size(); ++i) {
+      values_["node"] = machine_ip(setup_.data_nodes[i]);
+      setup_.readers[i].push_back(
+          launch_of("clients", file_.clients(), "clients.run", file_.clients().run()));
+    }
+    if (error_.empty() || setup_.is_eventual) return;
+    // A file such as {here}/{node}.pem need not exist for a node that no client has.
+    error_.clear();
+    setup_.readers.clear();
   }
 
   void read_setup() {
@@ -538,6 +604,24 @@ Duration ClusterSetup::calm_start(const Params& params) const {
 
 bool ClusterSetup::is_linearizable() const {
   return model != nullptr && model->shape != ClientModel::Shape::kLog && !is_eventual;
+}
+
+std::string ClusterSetup::line_of(const ClientOperation& operation) const {
+  return model != nullptr ? encode_call(call_for(operation)) : operation.request();
+}
+
+std::string ClusterSetup::kind_of(std::string_view request) const {
+  const auto first_word = [](std::string_view text) {
+    return std::string(trimmed(text).substr(0, trimmed(text).find(' ')));
+  };
+  const auto varies = [&](const RequestTemplate& one) {
+    return first_word(one.text) != first_word(final_request_from(one.text, "k0").text);
+  };
+  std::string word = first_word(request);
+  if (std::ranges::any_of(requests, varies)) {
+    std::erase_if(word, [](char c) { return c >= '0' && c <= '9'; });
+  }
+  return printable(word);
 }
 
 Requests requests_of(const ClusterSetup& setup) {

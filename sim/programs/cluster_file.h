@@ -28,6 +28,7 @@ struct Launch {
   // The rest is only for nodes.
   std::vector<std::string> first_start;
   std::string leads_when;
+  std::vector<std::string> fails_when;
   bool may_exit = false;
   std::vector<uint64_t> yield_points;
   std::string ready_when;
@@ -44,7 +45,7 @@ struct ClusterSetup {
   std::optional<Launch> setup;  // runs on the machine of the last client
   std::optional<Launch> check;
   std::vector<uint32_t> data_nodes;  // the numbers of those that {node} can be
-  // For eventual consistency: like `clients`, but for each of data_nodes, and all at that node.
+  // Like `clients`, but for each of data_nodes, and all at that node. Empty unless they use {node}.
   std::vector<std::vector<Launch>> readers;
   int64_t client_count = 0;
   bool has_free_clients = false;
@@ -54,7 +55,9 @@ struct ClusterSetup {
   bool is_eventual = false;
   std::vector<RequestTemplate> requests;  // the file's own
   std::optional<int64_t> key_count;
-  std::set<std::string> admitted;  // clauses that are only remarks, once a fault has begun
+  // Clauses that are only remarks after a fault of one of these kinds, or of any if there are none.
+  std::multimap<std::string, std::set<FaultKind>> admitted;
+  std::vector<std::string> known_failures;
   bool has_given_start_time = false;
   Duration election_timeout{0};
   Duration starts_within{0};
@@ -76,6 +79,12 @@ struct ClusterSetup {
   Duration calm_start(const Params& params) const;
   // Returns true if sim/checker judges the answers.
   bool is_linearizable() const;
+  // Returns true if a driver can be told which of data_nodes to ask.
+  bool can_choose_node() const { return clients.empty() || !readers.empty(); }
+  // What a client is asked for this operation.
+  std::string line_of(const ClientOperation& operation) const;
+  // Requests are counted by their first words.
+  std::string kind_of(std::string_view request) const;
   uint32_t node_of_client(size_t client) const { return data_nodes[client % data_nodes.size()]; }
 };
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <deque>
-#include <map>
 #include <utility>
 
 #include "core/text.h"
@@ -30,8 +29,8 @@ class DrivenClients final : public ProgramClients {
         one.lanes.emplace_back().id.lane = client * kLanesPerClient + lane + 1;
       }
     }
-    if (!setup.is_eventual) all_.emplace_back(prober(), make(programs, prober(), std::nullopt));
-    for (size_t reader = 0; setup.is_eventual && reader < setup.data_nodes.size(); ++reader) {
+    all_.emplace_back(prober(), make(programs, prober(), std::nullopt));
+    for (size_t reader = 0; setup.can_choose_node() && reader < setup.data_nodes.size(); ++reader) {
       all_.emplace_back(prober(), make(programs, prober(), reader));
     }
   }
@@ -73,20 +72,23 @@ class DrivenClients final : public ProgramClients {
     for (uint32_t client = 0; client < prober(); ++client) {
       if (all_[client].sent_at) clients_.count(Operation::Status::kUnknown);
     }
-    const HistoryText text = jepsen_history_of(programs_.history, setup.model != nullptr,
+    const HistoryText text = jepsen_history_of(programs_.history, setup.model,
                                                programs_.now().time_since_epoch().count());
-    result.jepsen_history = text.json;
     if (setup.is_linearizable())
       judge_linearizable(*setup.model, programs_.history, programs_.oracles, result);
     if (story != nullptr && result.history.empty()) add_calls_to(*story, programs_.history);
-    if (programs_.oracles.violation() || programs_.oracles.limit()) return;
-    remark_on_failing_requests();
+    if (setup.check || result.history.empty()) result.jepsen_history = text.json;
+    count_requests(result);
+    if (programs_.oracles.has_new_violation() || programs_.oracles.limit()) return;
     if (setup.is_eventual) {
       programs_.report(judge_old_reads(*setup.model, programs_.history));
     } else if (setup.model != nullptr && !setup.is_linearizable()) {
       programs_.report(judge_log(programs_.history, /*allows_old_reads=*/false));
     }
-    run_check(programs_, text, result);
+    // A check program may rely on the final requests.
+    if (is_done_) return run_check(programs_, text, result);
+    if (setup.check && !programs_.oracles.has_new_violation())
+      ++programs_.remarks["a known failure ends a run early, so `check` does not see it"];
   }
 
  private:
@@ -119,11 +121,6 @@ class DrivenClients final : public ProgramClients {
     one.alarm.set(programs_.env.queue, one.client, std::min(step.next, due_at(one)));
   }
 
-  std::string line_of(const ClientOperation& operation) const {
-    return programs_.setup.model != nullptr ? encode_call(call_for(operation))
-                                            : operation.request();
-  }
-
   // Returns when the open request times out, or else when the next one begins.
   VirtualTime due_at(const Driven& one) const {
     if (one.sent_at)
@@ -134,7 +131,7 @@ class DrivenClients final : public ProgramClients {
 
   // `tallysim explain` finds the lines of a request by the workload's words for it.
   std::string text_of(const ClientOperation& operation) const {
-    std::string line = line_of(operation);
+    std::string line = programs_.setup.line_of(operation);
     if (!operation.has_add()) return line;
     return fmt::format("{} ({})", workload_.command_text(workload_.request({}, operation)), line);
   }
@@ -143,7 +140,7 @@ class DrivenClients final : public ProgramClients {
     const auto& [id, operation] = one.requests.front();
     one.sent_at = programs_.now();
     programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation));
-    ClientCall call{call_for(operation), id, line_of(operation), operation.get()};
+    ClientCall call{call_for(operation), id, programs_.setup.line_of(operation), operation.get()};
     for (const std::string& argument : call.arguments) {
       for (const char letter : argument) {
         if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
@@ -186,6 +183,8 @@ class DrivenClients final : public ProgramClients {
       call.result = answer.text;
     }
     if (!call.result) call.error = answer.text;
+    call.is_turned_away = answer.is_turned_away;
+    call.node = one.driver->node();
     call.return_time = programs_.now().time_since_epoch().count();
     const bool names_node = programs_.setup.is_eventual && call.node;
     const std::string text =
@@ -208,7 +207,7 @@ class DrivenClients final : public ProgramClients {
     is_done_ = !next;
     // Only one answer counts, so that final reads alone leave a run vacuous.
     if (!next) return clients_.count_answers(1);
-    Driven& one = all_[prober() + next->reader];
+    Driven& one = all_[prober() + (next->reader ? *next->reader + 1 : 0)];
     one.requests.push_back({{prober() * kLanesPerClient + 1, ++final_count_}, next->operation});
     one.rests_until = programs_.now() + next->pause;
     one.alarm.set(programs_.env.queue, prober(), due_at(one));
@@ -217,25 +216,34 @@ class DrivenClients final : public ProgramClients {
     programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
   }
 
-  // The answers of a kind of request that never works are not judged.
-  void remark_on_failing_requests() {
-    constexpr int kAttemptCountMin = 10;  // fewer may all meet faults
-    std::map<std::string, int> failure_counts;
-    for (const ClientCall& one : programs_.history) {
-      int& count = failure_counts[one.request.substr(0, one.request.find(' '))];
-      count = one.is_answered() || count < 0 ? -1 : count + 1;
+  void count_requests(RunResult& result) {
+    const ClusterSetup& setup = programs_.setup;
+    for (const RequestTemplate& one : setup.requests) {
+      if (one.weight > 0)
+        programs_.work.requests[setup.kind_of(final_request_from(one.text, "k0").text)];
     }
-    for (const auto& [word, count] : failure_counts) {
-      if (count >= kAttemptCountMin)
-        ++programs_.remarks["no request " + excerpt(word) + " has an answer"];
+    for (const ClientCall& call : programs_.history) {
+      if (programs_.narrator != nullptr) {
+        result.requests.push_back({static_cast<uint32_t>(call.client), call.invoke_time,
+                                   call.return_time, call.key,
+                                   !call.is_read && call.status == Call::Status::kUnknown});
+      }
+      if (call.client == prober()) continue;
+      Attempts& attempts = programs_.work.requests[setup.kind_of(call.request)];
+      ++(call.is_answered()                     ? attempts.good
+         : call.status == Call::Status::kFailed ? attempts.bad
+                                                : attempts.unfinished);
     }
   }
 
   void report_no_recovery() {
+    if (programs_.oracles.violation()) return;
     if (std::optional<Finding> finding = final_requests_->complaint()) {
       finding->message.insert(0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
                                              programs_.setup.recovers_within / ms(1)));
-      return programs_.report({*finding});
+      if (finding->oracle != Oracle::kLiveness) return programs_.report({*finding});
+      return programs_.oracles.violate(finding->oracle, finding->clause,
+                                       finding->message + ". The last attempt: " + last_attempt_);
     }
     programs_.oracles.violate(
         Oracle::kLiveness, "the healed nodes do not execute commands",
@@ -248,7 +256,8 @@ class DrivenClients final : public ProgramClients {
   Programs& programs_;
   ClientSchedule& clients_;
   const Workload& workload_;
-  // From prober() on, they share the last client's machine, and make the final requests.
+  // From prober() on, they share the last client's machine, and make the final requests:
+  // first the one that may ask any node, and then the readers.
   std::deque<Driven> all_;
   std::unique_ptr<FinalRequests> final_requests_;
   std::string sent_letters_;

@@ -15,7 +15,8 @@ class Driver {
  public:
   struct Answer {
     Call::Status status = Call::Status::kOk;
-    std::string text = {};  // the answer, or why there is none
+    std::string text = {};        // the answer, or why there is none
+    bool is_turned_away = false;  // see ClientCall
   };
   struct Step {
     std::optional<Answer> answer = {};
@@ -26,7 +27,7 @@ class Driver {
 
   // Gets ready for the first request.
   virtual void boot() {}
-  // The node that gets the open request, if that is known.
+  // The node that has got the last request, if that is known.
   virtual std::optional<uint32_t> node() const = 0;
   // The earliest time for send().
   virtual VirtualTime ready_at() const { return {}; }
@@ -37,8 +38,8 @@ class Driver {
   virtual Answer abandon() = 0;
 };
 
-// For eventual consistency, `reader` is the position in ClusterSetup::data_nodes of the node at
-// which a driver reads, if that is not the client's own.
+// `reader` is the position in ClusterSetup::data_nodes of the node that a driver asks, if that is
+// not the client's own.
 
 // Runs the user's program, which reads a line for each request and prints a line for each answer.
 std::unique_ptr<Driver> make_line_driver(Programs& programs, uint32_t client,

@@ -8,6 +8,7 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/programs/assertions.h"
 
 namespace tally::sim {
 
@@ -39,7 +40,9 @@ Time Errand::step(Time now) {
 void Errand::on_line(std::string_view line) {
   constexpr size_t kLineCount = 8;
   constexpr size_t kLineBytesMax = 300;
-  if (trimmed(line).empty()) return;
+  if (trimmed(line).empty() ||
+      read_printed_assertion(programs_, programs_.who(program_.number()), line))
+    return;
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
   last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
   if (programs_.narrator == nullptr || !rules_.shows_output) return;
@@ -56,6 +59,7 @@ void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
       exit ? exit_text_of(*exit) : fmt::format("is killed after {} ms", rules_.attempt_max / ms(1));
   const std::string failure = fmt::format("{} {}", rules_.name, how);
   last_failure_ = failure + output_text();
+  last_symptom_ = symptom_or(exit ? how : "has not ended");
   programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_);
   // Each attempt costs the start of a program, so the pauses double, up to two election timeouts.
   const uint64_t doublings = std::min<uint64_t>(failure_count_++, 4);
@@ -65,6 +69,20 @@ void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
 std::string Errand::output_text() const {
   if (last_lines_.empty()) return ", without any output";
   return printable(fmt::format(". Its output: {}", fmt::join(last_lines_, " | ")));
+}
+
+// A command's last error says most, because it often begins with warnings.
+std::string Errand::symptom_or(const std::string& how) const {
+  const auto error = std::find_if(last_lines_.rbegin(), last_lines_.rend(), is_error_line);
+  const std::string words =
+      last_lines_.empty()
+          ? ""
+          : LogQuote(error != last_lines_.rend() ? *error : last_lines_.back()).symptom();
+  return fmt::format("{}: {}", printable(rules_.name), words.empty() ? how : words);
+}
+
+std::string Errand::symptom() const {
+  return failure_count_ > 0 ? last_symptom_ : symptom_or("has not ended");
 }
 
 std::string Errand::failure_text() const {

@@ -34,11 +34,14 @@ class Errand {
   uint64_t failure_count() const { return failure_count_; }
   // Says why it has not succeeded, such as "the probe exits with the code 1. Its output: ...".
   std::string failure_text() const;
+  // The same in words that other runs share.
+  std::string symptom() const;
 
  private:
   void on_line(std::string_view line);
   void end_attempt(Time now, const std::optional<ProgramExit>& exit);
   std::string output_text() const;
+  std::string symptom_or(const std::string& how) const;
 
   Programs& programs_;
   Program& program_;
@@ -50,6 +53,7 @@ class Errand {
   uint64_t failure_count_ = 0;
   std::deque<std::string> last_lines_;  // of the newest attempt
   std::string last_failure_;
+  std::string last_symptom_;
 };
 
 }  // namespace tally::sim

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 
@@ -89,31 +90,44 @@ std::optional<Finding> unwritten_in(const ClientModel& model, const CallHistory&
 }
 
 // The value is the sum of all acknowledged adds, and of any of those that may have happened.
-std::optional<Finding> judge_sum(const CallHistory& all, const EventualWrites& writes,
-                                 const std::vector<size_t>& reads) {
+Agreement judge_sum(const CallHistory& all, const EventualWrites& writes,
+                    const std::vector<size_t>& reads) {
   constexpr size_t kSumCountMax = 100'000;
   __int128 sure = 0;
+  __int128 least = 0;
+  __int128 most = 0;
   std::set<__int128> more = {0};
+  bool has_all_sums = true;
   for (const auto& [index, value] : writes) {
+    const __int128 amount = amount_in(value);
     if (all[index].is_answered_before(all[reads.front()])) {
-      sure += amount_in(value);
-    } else if (all[index].can_affect(all[reads.back()]) && more.size() < kSumCountMax) {
-      for (const __int128 sum : std::set(more)) more.insert(sum + amount_in(value));
+      sure += amount;
+    } else if (all[index].can_affect(all[reads.back()])) {
+      (amount < 0 ? least : most) += amount;
+      has_all_sums &= more.size() < kSumCountMax;
+      if (!has_all_sums) continue;
+      for (const __int128 sum : std::set(more)) more.insert(sum + amount);
     }
   }
   const std::string& answer = all[reads.back()].answer();
-  if (more.size() >= kSumCountMax || more.contains(amount_in(answer) - sure)) return std::nullopt;
-  return lost_write(
-      fmt::format("the nodes agree on {}, but the acknowledged adds give {}{}", answer, sure,
-                  more.size() > 1 ? ", and no others explain the rest" : ""),
-      {reads.back()});
+  const __int128 rest = amount_in(answer) - sure;
+  if (more.contains(rest)) return {};
+  if (!has_all_sums && rest >= least && rest <= most) {
+    return {.doubt = fmt::format("the unanswered adds to {} have too many sums to try; make their "
+                                 "amounts smaller",
+                                 excerpt(all[reads.back()].key))};
+  }
+  return {
+      {lost_write(fmt::format("the nodes agree on {}, but the acknowledged adds give {}{}", answer,
+                              sure, more.size() > 1 ? ", and no others explain the rest" : ""),
+                  {reads.back()})}};
 }
 
 std::optional<Finding> judge_members(const CallHistory& all, const EventualWrites& writes,
                                      const std::set<std::string>& shown, size_t read) {
   for (const auto& [index, value] : writes) {
     if (!all[index].is_answered_before(all[read]) || shown.contains(value)) continue;
-    return lost_write("the nodes agree, but lack " + excerpt(value), {index, read});
+    return lost_write("all nodes lack " + excerpt(value), {index, read});
   }
   return std::nullopt;
 }
@@ -127,7 +141,7 @@ std::optional<Finding> judge_winner(const CallHistory& all, const EventualWrites
       const ClientCall& later = all[write.index];
       return later.is_answered_before(all[read]) &&
              (earlier == nullptr ||
-              (earlier->is_answered_before(later) && earlier->node == later.node));
+              (earlier->is_answered_before(later) && earlier->node && earlier->node == later.node));
     });
   };
   std::vector<size_t> involved = {read};
@@ -158,31 +172,39 @@ std::vector<Finding> judge_old_reads(const ClientModel& model, const CallHistory
   return {};
 }
 
-std::optional<Finding> judge_agreement(const ClientModel& model, const CallHistory& all,
-                                       const std::vector<size_t>& reads) {
+Agreement judge_agreement(const ClientModel& model, const CallHistory& all,
+                          const std::vector<size_t>& reads) {
   const auto state_in = [&](size_t read) {
     std::vector<std::string> words = words_in(all[read].answer());
     if (model.shape == Shape::kSet) std::ranges::sort(words);
     return words;
   };
   const size_t first = reads.front();
+  const bool has_members = model.shape == Shape::kSet || model.shape == Shape::kLog;
+  Agreement agreement;
   for (const size_t other : reads) {
     if (state_in(other) == state_in(first)) continue;
     std::string message = fmt::format("n{} and n{} differ", all[first].node.value_or(0) + 1,
                                       all[other].node.value_or(0) + 1);
-    if (model.shape == Shape::kSet || model.shape == Shape::kLog) {
+    if (has_members) {
       std::vector<std::string> values;
       std::ranges::set_symmetric_difference(values_in(model, all[first].answer()),
                                             values_in(model, all[other].answer()),
                                             std::back_inserter(values));
       if (!values.empty()) message += ", and only one has " + excerpt(values[0]);
     }
-    return inconsistency("the healed nodes do not agree", message, {first, other});
+    agreement.findings = {inconsistency("the healed nodes do not agree", message, {first, other})};
+    if (!has_members) return agreement;
+    break;
   }
   const EventualWrites writes = writes_by_key(model, all)[all[first].key];
   if (model.shape == Shape::kCounter) return judge_sum(all, writes, reads);
-  const std::set<std::string> shown = values_in(model, all[first].answer());
-  return (model.shape == Shape::kValue ? judge_winner : judge_members)(all, writes, shown, first);
+  std::set<std::string> shown;
+  for (const size_t read : reads) shown.merge(values_in(model, all[read].answer()));
+  if (auto lost = (has_members ? judge_members : judge_winner)(all, writes, shown, first)) {
+    agreement.findings.push_back(*lost);
+  }
+  return agreement;
 }
 
 }  // namespace tally::sim

@@ -3,7 +3,7 @@
 // REQUIRES, for both functions: all requests and answers have the forms of the model.
 #pragma once
 
-#include <optional>
+#include <string>
 #include <vector>
 
 #include "sim/programs/client_models.h"
@@ -14,9 +14,14 @@ namespace tally::sim {
 // Finds reads that show something which was not written before.
 std::vector<Finding> judge_old_reads(const ClientModel& model, const CallHistory& all);
 
-// `reads` are answered reads of one key, one at each node, oldest first. Says how they differ, or
-// else which acknowledged write their value has lost.
-std::optional<Finding> judge_agreement(const ClientModel& model, const CallHistory& all,
-                                       const std::vector<size_t>& reads);
+struct Agreement {
+  std::vector<Finding> findings = {};
+  std::string doubt = {};  // why there may be a further one
+};
+
+// `reads` are answered reads of one key, one at each node, oldest first. Says how they differ, and
+// which acknowledged write they all have lost.
+Agreement judge_agreement(const ClientModel& model, const CallHistory& all,
+                          const std::vector<size_t>& reads);
 
 }  // namespace tally::sim

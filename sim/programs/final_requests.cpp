@@ -1,11 +1,18 @@
 #include "sim/programs/final_requests.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <deque>
 #include <set>
 #include <utility>
 
+#include "core/draw.h"
+#include "core/user_text.h"
+#include "sim/plan/failure_id.h"
+#include "sim/programs/duties.h"
 #include "sim/programs/eventual_judge.h"
+#include "sim/world/client_schedule.h"
 
 namespace tally::sim {
 namespace {
@@ -34,6 +41,77 @@ ClientOperation final_read_of(const ClusterSetup& setup, const std::string& key)
   return operation;
 }
 
+class OpenDuties final : public FinalRequests {
+ public:
+  OpenDuties(const Programs& programs, const Workload& workload)
+      : programs_(programs), workload_(workload), duties_(open_duties(programs)) {}
+
+  std::optional<Next> next(std::optional<size_t> last) override {
+    if (last) {
+      const ClientCall& ended = programs_.history[*last];
+      ++attempt_count_;
+      if (ended.is_answered() || (ended.is_turned_away && duties_.back().may_turn_away))
+        drop_duty();
+    }
+    for (; !duties_.empty(); drop_duty()) {
+      const Duty& duty = duties_.back();
+      Next next{{},
+                attempt_count_ == 0 ? kLeastPause : programs_.setup.election_timeout / 4,
+                duty.reader,
+                /*restarts_time=*/!last};
+      // Some kinds may work only at some nodes.
+      if (!duty.reader && attempt_count_ > 0 && !programs_.setup.readers.empty()) {
+        next.reader = attempt_count_ % programs_.setup.data_nodes.size();
+      }
+      if (draw_one_of(duty.kinds[attempt_count_ % duty.kinds.size()], next.operation)) return next;
+    }
+    return std::nullopt;
+  }
+
+  std::optional<Finding> complaint() const override {
+    const Duty& duty = duties_.back();
+    if (duty.reader) {
+      return Finding{Oracle::kLiveness, "a healed node does not serve again",
+                     fmt::format("n{} serves no request, although it has done so before. If it "
+                                 "need not, give it a probe",
+                                 programs_.setup.data_nodes[*duty.reader] + 1)};
+    }
+    return Finding{Oracle::kLiveness,
+                   with_symptom("a kind of request does not work again", duty.kinds.front()),
+                   fmt::format("no request {} is answered, although some were before. If it may be "
+                               "refused for good, let the client print that as an answer",
+                               excerpt(duty.kinds.front()))};
+  }
+
+ private:
+  void drop_duty() {
+    duties_.pop_back();
+    attempt_count_ = 0;
+  }
+
+  // Returns false if only a scenario has such requests.
+  bool draw_one_of(const std::string& kind, ClientOperation& operation) {
+    constexpr int kDrawCountMax = 10'000;
+    const uint64_t lane = last_ordinary_lane(programs_.env.params.workload());
+    for (int i = 0; i < kDrawCountMax; ++i) {
+      operation.Clear();
+      if (++draw_count_ % 2 == 0) {
+        workload_.draw_query(draw(lane, draw_count_), operation);
+      } else {
+        workload_.draw_command({lane, draw_count_}, operation);
+      }
+      if (programs_.setup.kind_of(programs_.setup.line_of(operation)) == kind) return true;
+    }
+    return false;
+  }
+
+  const Programs& programs_;
+  const Workload& workload_;
+  std::vector<Duty> duties_;  // the last one is being tried
+  size_t attempt_count_ = 0;
+  uint64_t draw_count_ = 0;
+};
+
 class EachOnce final : public FinalRequests {
  public:
   EachOnce(const Programs& programs, const Workload& workload)
@@ -53,12 +131,18 @@ class EachOnce final : public FinalRequests {
     }
   }
 
+  std::optional<Finding> complaint() const override {
+    return duties_ ? duties_->complaint() : std::nullopt;
+  }
+
   std::optional<Next> next(std::optional<size_t> last) override {
+    if (duties_) return duties_->next(last);
     const Duration timeout = programs_.setup.election_timeout;
     Next next{{}, timeout / 10};
     if (last) {
       const ClientCall& ended = programs_.history[*last];
-      if (ended.is_answered() && waiting_.empty()) return std::nullopt;
+      if (ended.is_answered() && waiting_.empty())
+        return duties_.emplace(programs_, workload_).next(std::nullopt);
       if (ended.is_answered() && !has_more_to_read(ended)) waiting_.pop_front();
       next.pause = ended.is_answered() ? kLeastPause : timeout / 4;
     }
@@ -79,6 +163,7 @@ class EachOnce final : public FinalRequests {
   const Programs& programs_;
   const Workload& workload_;
   std::deque<ClientOperation> waiting_;  // then comes the command
+  std::optional<OpenDuties> duties_;     // after that
 };
 
 class UntilAgreement final : public FinalRequests {
@@ -98,10 +183,16 @@ class UntilAgreement final : public FinalRequests {
     if (reads_.size() < programs_.setup.data_nodes.size()) return read(kLeastPause);
     const ClientModel& model = *programs_.setup.model;
     programs_.report(judge_old_reads(model, programs_.history));
-    complaint_ = judge_agreement(model, programs_.history, std::exchange(reads_, {}));
+    const Agreement agreement =
+        judge_agreement(model, programs_.history, std::exchange(reads_, {}));
     judged_at_ = programs_.now();
-    if (complaint_ && !programs_.is_admitted(*complaint_)) return read(longer_pause());
-    if (complaint_) programs_.report({*std::exchange(complaint_, std::nullopt)});
+    complaint_.reset();
+    for (const Finding& finding : agreement.findings) {
+      if (!complaint_ && !programs_.is_admitted(finding)) complaint_ = finding;
+    }
+    if (complaint_) return read(longer_pause());
+    programs_.report(agreement.findings);
+    if (!agreement.doubt.empty()) programs_.doubt = agreement.doubt;
     pause_ = Duration(0);
     keys_.erase(keys_.begin());
     if (keys_.empty() && command_count_ > 0) return std::nullopt;

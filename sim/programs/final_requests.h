@@ -13,8 +13,9 @@ class FinalRequests {
  public:
   struct Next {
     ClientOperation operation;
-    Duration pause;              // before it
-    size_t reader = 0;           // for eventual consistency: a position in ClusterSetup::data_nodes
+    Duration pause;  // before it
+    std::optional<size_t> reader =
+        {};                      // the node to ask, as a position in ClusterSetup::data_nodes
     bool restarts_time = false;  // of recovers_within_ms
   };
 
@@ -27,8 +28,9 @@ class FinalRequests {
   virtual std::optional<Finding> complaint() const { return std::nullopt; }
 };
 
-// Usually, these read every key and send a command, until each has an answer. For eventual
-// consistency, they read each key at all nodes until these agree, send a command, and do so again.
+// Usually, these read every key and send a command, until each has an answer. Then every kind of
+// request and every node that has worked must do so again. For eventual consistency, they read each
+// key at all nodes until these agree, send a command, and do so again.
 std::unique_ptr<FinalRequests> make_final_requests(Programs& programs, const Workload& workload);
 
 }  // namespace tally::sim

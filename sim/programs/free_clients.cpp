@@ -59,6 +59,8 @@ class FreeClients final : public ProgramClients {
   }
 
   void judge(RunResult& result, Story* /*story*/) override {
+    result.jepsen_history = history_;
+    count_operations(history_, programs_.work.requests);
     if (programs_.oracles.violation() || programs_.oracles.limit()) return;
     if (programs_.setup.model != nullptr) judge_history(result);
     run_check(programs_, {history_, history_}, result);

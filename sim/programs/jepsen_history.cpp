@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include "core/text.h"
 #include "core/user_text.h"
 #include "sim/programs/program_data.h"
 
@@ -27,8 +28,29 @@ Datum value_in(std::string_view text) {
   return data->empty() ? Datum() : std::move(data->front());
 }
 
-Datum event_of(const ClientCall& call, bool is_end, bool has_keys, size_t index, int64_t at_ns,
-               uint64_t process) {
+// In Jepsen, an operation fails if it has found nothing to do.
+bool has_missed(const ClientCall& call, const ClientModel* model) {
+  if (model == nullptr || !call.is_answered()) return false;
+  if (call.function == "dequeue") return call.answer() == "nil";
+  return (call.function == "cas" || model->sequential == &mutex_model()) &&
+         call.answer() == "false";
+}
+
+// Only what reads or takes something has its answer as its value. `arguments` are the request's.
+Datum final_value_of(const ClientCall& call, const ClientModel* model, std::string_view arguments) {
+  using enum ClientModel::Shape;
+  if (!call.is_answered() || call.answer() == "ok") return value_in(arguments);
+  if (model == nullptr) return value_in(call.answer());
+  const bool is_read = call.function == model->reader && model->sequential != &mutex_model();
+  if (!is_read) return value_in(model->shape == kLog ? call.answer() : arguments);
+  if (model->shape != kSet && model->shape != kLog) return value_in(call.answer());
+  Datum list{Datum::Kind::kList};
+  for (const std::string& word : words_in(call.answer())) list.items.push_back(value_in(word));
+  return list;
+}
+
+Datum event_of(const ClientCall& call, bool is_end, const ClientModel* model, size_t index,
+               int64_t at_ns, uint64_t process) {
   Datum event{Datum::Kind::kMap};
   const auto add = [&](const char* name, Datum value) {
     event.items.push_back({Datum::Kind::kKeyword, name});
@@ -36,7 +58,7 @@ Datum event_of(const ClientCall& call, bool is_end, bool has_keys, size_t index,
   };
   const auto number = [](auto value) { return Datum{Datum::Kind::kAtom, std::to_string(value)}; };
   const char* outcome = call.status == Call::Status::kFailed ? "fail" : "info";
-  if (call.is_answered()) outcome = "ok";
+  if (call.is_answered()) outcome = has_missed(call, model) ? "fail" : "ok";
   std::string_view rest = trimmed(call.request);
   const std::string function = take_word(rest);
   const bool is_keyword = value_in(":" + function).kind == Datum::Kind::kKeyword;
@@ -45,9 +67,8 @@ Datum event_of(const ClientCall& call, bool is_end, bool has_keys, size_t index,
   add("type", {Datum::Kind::kKeyword, is_end ? outcome : "invoke"});
   add("process", number(process));
   add("f", {is_keyword ? Datum::Kind::kKeyword : Datum::Kind::kString, function});
-  if (has_keys) add("key", {Datum::Kind::kString, take_word(rest)});
-  const bool has_result = is_end && call.is_answered() && call.answer() != "ok";
-  add("value", value_in(has_result ? call.answer() : rest));
+  if (model != nullptr) add("key", {Datum::Kind::kString, take_word(rest)});
+  add("value", is_end ? final_value_of(call, model, rest) : value_in(rest));
   add("client", number(call.client));
   add("request", {Datum::Kind::kString, call.request});
   if (is_end)
@@ -58,7 +79,7 @@ Datum event_of(const ClientCall& call, bool is_end, bool has_keys, size_t index,
 
 }  // namespace
 
-HistoryText jepsen_history_of(const CallHistory& all, bool has_keys, int64_t end_ns) {
+HistoryText jepsen_history_of(const CallHistory& all, const ClientModel* model, int64_t end_ns) {
   std::vector<std::tuple<int64_t, size_t, bool>> events;
   uint64_t client_count = 0;
   for (size_t i = 0; i < all.size(); ++i) {
@@ -72,7 +93,7 @@ HistoryText jepsen_history_of(const CallHistory& all, bool has_keys, int64_t end
   HistoryText text;
   for (const auto& [at_ns, i, is_end] : events) {
     uint64_t& unknown_count = unknown_counts[all[i].client];
-    const Datum event = event_of(all[i], is_end, has_keys, text.calls.size(), at_ns,
+    const Datum event = event_of(all[i], is_end, model, text.calls.size(), at_ns,
                                  all[i].client + unknown_count * client_count);
     if (is_end && all[i].status == Call::Status::kUnknown) ++unknown_count;
     text.json += datum_text(event, Syntax::kJson) + "\n";
@@ -80,6 +101,25 @@ HistoryText jepsen_history_of(const CallHistory& all, bool has_keys, int64_t end
     text.calls.push_back(i);
   }
   return text;
+}
+
+void count_operations(std::string_view lines, AttemptsByName& counts) {
+  while (!lines.empty()) {
+    const std::string_view line = lines.substr(0, lines.find('\n'));
+    lines.remove_prefix(std::min(lines.size(), line.size() + 1));
+    const std::optional<Datum> event = object_in(line);
+    if (!event) continue;
+    const Datum* type = event->find("type");
+    const Datum* function = event->find("f");
+    const Datum* process = event->find("process");
+    if (type == nullptr || function == nullptr ||
+        (process != nullptr && process->text == "nemesis"))
+      continue;
+    Attempts& attempts = counts[printable(function->text)];
+    if (type->text == "ok") ++attempts.good;
+    if (type->text == "fail") ++attempts.bad;
+    if (type->text == "info") ++attempts.unfinished;
+  }
 }
 
 }  // namespace tally::sim

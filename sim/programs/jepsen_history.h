@@ -1,10 +1,13 @@
-// Writes what driven clients have asked and heard as a history of Jepsen.
+// Writes what driven clients have asked and heard as a history of Jepsen, and reads that of others.
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "sim/programs/client_models.h"
 #include "sim/programs/finding.h"
+#include "sim/world/work.h"
 
 namespace tally::sim {
 
@@ -15,7 +18,10 @@ struct HistoryText {
   std::vector<size_t> calls = {};  // for the :index of each event
 };
 
-// With `has_keys`, the second word of each request is its :key. Open requests end at `end_ns`.
-HistoryText jepsen_history_of(const CallHistory& all, bool has_keys, int64_t end_ns);
+// With a `model`, the second word of each request is its :key. Open requests end at `end_ns`.
+HistoryText jepsen_history_of(const CallHistory& all, const ClientModel* model, int64_t end_ns);
+
+// Counts how the operations in lines of EDN or JSON have ended, by their :f.
+void count_operations(std::string_view lines, AttemptsByName& counts);
 
 }  // namespace tally::sim

@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include <utility>
+#include <vector>
 
 #include "core/user_text.h"
 #include "sim/programs/driver.h"
@@ -23,13 +24,28 @@ class LineDriver final : public Driver {
                  }) {}
 
   void boot() override { program_.start(); }
+  // A program may send a request wherever it likes, so only its bytes tell.
   std::optional<uint32_t> node() const override {
-    return programs_.setup.is_eventual ? std::optional(node_) : std::nullopt;
+    std::vector<uint32_t> reached;
+    for (uint32_t node = 0; node < earlier_.size(); ++node) {
+      if (program_.recorder().bytes_sent_to(node) > earlier_[node].sent_bytes)
+        reached.push_back(node);
+    }
+    if (reached.size() == 1 && !is_own_read_) return reached.front();
+    const bool has_own_node = !programs_.setup.readers.empty();
+    return has_own_node && (reached.empty() || is_own_read_) ? std::optional(node_) : std::nullopt;
   }
   VirtualTime ready_at() const override { return ready_at_; }
 
   void send(const std::string& request) override {
     is_waiting_ = true;
+    const ClusterSetup& setup = programs_.setup;
+    is_own_read_ = setup.is_eventual && call_in(request).function == setup.model->reader;
+    earlier_.clear();
+    const Recorder& recorder = program_.recorder();
+    for (uint32_t node = 0; node < programs_.node_count(); ++node) {
+      earlier_.push_back({recorder.bytes_sent_to(node), recorder.contact_with(node).read_count});
+    }
     if (!program_.machine().is_running() && !program_.start()) return;
     program_.machine().write_input(request + "\n");
   }
@@ -55,6 +71,7 @@ class LineDriver final : public Driver {
     is_being_killed_ = true;
     program_.machine().kill();
     is_being_killed_ = false;
+    ++programs_.remarks["a client does not answer in time, and is killed and started again"];
     return {Call::Status::kUnknown,
             fmt::format(
                 "the client prints no answer in time, and is killed{}{}",
@@ -63,6 +80,11 @@ class LineDriver final : public Driver {
   }
 
  private:
+  struct Traffic {
+    uint64_t sent_bytes;
+    uint64_t read_count;
+  };
+
   // While the servers start, even a working client may die of a refused connection.
   void check_if_broken() {
     if (++exit_count_ < 3 || programs_.has_client_printed ||
@@ -91,12 +113,18 @@ class LineDriver final : public Driver {
     }
     answer_ = {word == "failed" ? Call::Status::kFailed : Call::Status::kUnknown,
                std::string(trimmed(line.substr(std::min(line.size(), word.size() + 1), 300)))};
+    const std::optional<uint32_t> asked = node();
+    answer_->is_turned_away =
+        word == "failed" && asked &&
+        program_.recorder().contact_with(*asked).read_count > earlier_[*asked].read_count;
   }
 
   Programs& programs_;
   const uint32_t client_;
   const uint32_t node_;
   VirtualTime ready_at_{};
+  std::vector<Traffic> earlier_;  // with each node, before the last request
+  bool is_own_read_ = false;      // that request must go to the client's own node
   bool is_waiting_ = false;
   bool is_being_killed_ = false;
   uint64_t exit_count_ = 0;

@@ -40,7 +40,7 @@ void judge_linearizable(const ClientModel& model, CallHistory history, Oracles& 
     std::ranges::sort(words);
     call.result = fmt::to_string(fmt::join(words, " "));
   }
-  if (oracles.violation()) return;
+  if (oracles.has_new_violation()) return;
   if (model.sequential != nullptr) return judge_calls(history, *model.sequential, oracles, result);
   if (auto found = disorder_in(result.history, result))
     oracles.violate(found->oracle, found->clause, found->message, found->operations);

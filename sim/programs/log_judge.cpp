@@ -35,7 +35,7 @@ class LogJudge {
     const std::vector<LogItem>& items = reads_[index];
     if (!allows_old_reads_) check_for_missing(items, index);
     for (const LogItem& item : items) see(item, index);
-    const auto wrong = std::ranges::adjacent_find(items, std::greater(), &LogItem::position);
+    const auto wrong = std::ranges::adjacent_find(items, std::greater_equal(), &LogItem::position);
     if (wrong != items.end()) {
       find("a read is out of order",
            fmt::format("{} comes before {}", text_of(wrong[0]), text_of(wrong[1])), {index});

@@ -1,6 +1,7 @@
 #include "sim/programs/lost_files.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cctype>
@@ -32,6 +33,30 @@ bool names_file(std::string_view text, std::string_view path) {
   return false;
 }
 
+bool lies_in(const FileLoss& loss, const FileLoss& directory) {
+  return directory.paths.size() == 1 && loss.paths.back().starts_with(directory.paths[0] + "/");
+}
+
+// Names the files below `directory` that the power loss has hit too, or returns "".
+std::string contents_text(const FileLoss& directory, std::span<const FileLoss> losses) {
+  constexpr size_t kNamedMax = 5;
+  std::vector<std::string> names;
+  for (const FileLoss& loss : losses) {
+    if (!lies_in(loss, directory) ||
+        std::ranges::any_of(losses, [&](const FileLoss& other) { return lies_in(other, loss); }))
+      continue;
+    std::string name = printable(loss.paths.back().substr(directory.paths[0].size() + 1));
+    if (std::ranges::count(names, name) == 0) names.push_back(std::move(name));
+  }
+  if (names.empty()) return {};
+  std::ranges::stable_sort(names, {},
+                           [](const std::string& name) { return std::ranges::count(name, '/'); });
+  const size_t more = names.size() - std::min(names.size(), kNamedMax);
+  names.resize(names.size() - more);
+  return fmt::format(", with {}{}", fmt::join(names, ", "),
+                     more > 0 ? " and " + counted(more, "more file") : "");
+}
+
 // Returns the texts for one power loss. `errors` are those that the node has printed afterwards.
 std::vector<std::string> loss_texts(std::span<const FileLoss> losses,
                                     const std::vector<std::string_view>& errors) {
@@ -39,29 +64,35 @@ std::vector<std::string> loss_texts(std::span<const FileLoss> losses,
   constexpr size_t kShownMax = 6;
   struct Ranked {
     const FileLoss* loss;
-    size_t error;  // the first that names it, or errors.size()
+    size_t error;          // the first that names it, or errors.size()
+    std::string contents;  // if it is a directory
   };
   std::vector<Ranked> ranked;
   for (const FileLoss& loss : losses) {
     const auto complains = [&](std::string_view error) {
       return std::ranges::any_of(loss.paths, [&](auto& path) { return names_file(error, path); });
     };
-    ranked.push_back(
-        {&loss, static_cast<size_t>(std::ranges::find_if(errors, complains) - errors.begin())});
+    const auto error =
+        static_cast<size_t>(std::ranges::find_if(errors, complains) - errors.begin());
+    const auto holds_it = [&](const FileLoss& other) { return lies_in(loss, other); };
+    if (error == errors.size() && std::ranges::any_of(losses, holds_it)) continue;
+    ranked.push_back({&loss, error, contents_text(loss, losses)});
   }
-  // A program that gives up has read the damaged file last.
+  // Nothing opens the files of a lost directory. And a program that gives up has read the damaged
+  // file last.
   std::ranges::stable_sort(ranked, [](const Ranked& a, const Ranked& b) {
-    return std::tie(a.error, b.loss->read_at) < std::tie(b.error, a.loss->read_at);
+    return std::tuple(a.error, a.contents.empty(), b.loss->read_at) <
+           std::tuple(b.error, b.contents.empty(), a.loss->read_at);
   });
   std::vector<std::string> texts;
   std::set<std::string> other_files;
   std::set<std::string> read_files;
-  for (const auto& [loss, error] : ranked) {
+  for (const auto& [loss, error, contents] : ranked) {
     const std::string_view use = error < errors.size() ? "a later error names this file: "
                                  : loss->read_at       ? "read after the restart: "
                                                        : "";
-    if (texts.size() < (use.empty() ? kShownMin : kShownMax)) {
-      texts.push_back(std::string(use) + loss->text);
+    if (texts.size() < (use.empty() && contents.empty() ? kShownMin : kShownMax)) {
+      texts.push_back(fmt::format("{}{}{}", use, loss->text, contents));
       continue;
     }
     other_files.insert(loss->paths.back());

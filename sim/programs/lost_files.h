@@ -9,7 +9,8 @@
 namespace tally::sim {
 
 // Reorders the lines of each power loss. First come the files that a later error of the node names,
-// and then those that it reads. One line counts the others. `programs` has one record per node.
+// then whole directories, and then the files that it reads. One line counts the others. `programs`
+// has one record per node.
 void fold_lost_files(const std::vector<ProgramRecord>& programs, std::vector<TraceLine>& lines);
 
 }  // namespace tally::sim

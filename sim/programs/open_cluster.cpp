@@ -24,6 +24,7 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
     return std::make_unique<ProcessCluster>(*setup, run);
   };
   subject.requests = requests_of(*setup);
+  subject.known_failures = setup->known_failures;
   subject.warnings = {setup->warnings.begin(), setup->warnings.end()};
   subject.forks = {fork_with_machines, fork_without_machines, running_programs_cpu_time};
   subject.seeds_per_boot = kSeedsPerBoot;

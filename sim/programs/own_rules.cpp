@@ -2,10 +2,12 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/programs/assertions.h"
 #include "sim/programs/program_data.h"
 #include "sim/world/sim_tcp.h"
 
@@ -39,7 +41,8 @@ std::optional<Finding> broken_rule_of(const Datum& object, const HistoryText& hi
 }
 
 // Output that we do not understand may be meant as a finding, so it is no success.
-std::vector<Finding> findings_in(const std::string& output, const HistoryText& history) {
+std::vector<Finding> findings_in(const std::string& output, const HistoryText& history,
+                                 std::string& doubt) {
   const Finding nonsense = failed_check(fmt::format(
       R"(it prints {}, and not objects such as {{"broken": "RULE"}}. Print all else to stderr)",
       excerpt(trimmed(output))));
@@ -49,15 +52,24 @@ std::vector<Finding> findings_in(const std::string& output, const HistoryText& h
   for (const Datum& datum : *data) {
     const Datum* validity = datum.find("valid?");  // as Jepsen's checkers say it
     if (datum.is_atom("ok") || (validity != nullptr && validity->is_atom("true"))) continue;
+    if (validity != nullptr && validity->text == "unknown") {
+      doubt =
+          "the check program cannot decide: " + fit_for_verdict(datum_text(datum, Syntax::kJson));
+      continue;
+    }
     if (validity == nullptr || !validity->is_atom("false")) {
       findings.push_back(broken_rule_of(datum, history).value_or(nonsense));
       continue;
     }
-    const Datum* types = datum.find("anomaly-types");
-    const bool has_type = types != nullptr && !types->items.empty() && types->items[0].is_name();
-    findings.push_back({Oracle::kRule,
-                        has_type ? clause_from(types->items[0].text) : "the history is valid",
-                        datum_text(datum, Syntax::kJson)});
+    const std::string details = datum_text(datum, Syntax::kJson);
+    const size_t earlier_count = findings.size();
+    if (const Datum* types = datum.find("anomaly-types")) {
+      for (const Datum& type : types->items) {
+        if (type.is_name()) findings.push_back({Oracle::kRule, clause_from(type.text), details});
+      }
+    }
+    if (findings.size() == earlier_count)
+      findings.push_back({Oracle::kRule, "the history is valid", details});
   }
   return findings;
 }
@@ -72,9 +84,11 @@ std::optional<Finding> broken_rule_in(std::string_view line) {
 
 void run_check(Programs& programs, const HistoryText& history, RunResult& result) {
   constexpr Duration kCheckTimeMax = ms(600'000);
+  constexpr size_t kOutputBytesMax = 16 << 20;
   const std::optional<Launch>& launch = programs.setup.check;
-  if (!launch || programs.oracles.violation() || programs.oracles.limit()) return;
+  if (!launch || programs.oracles.has_new_violation() || programs.oracles.limit()) return;
   std::string output;
+  size_t byte_count = 0;
   ProgramLog log;
   // The machine is alone in a world of its own.
   EventQueue queue;
@@ -83,14 +97,24 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   MachineOptions options{.tcp = &tcp, .mounts = programs.setup.mounts, .files = launch->files};
   options.files[std::string(kHistoryPath)] = history.edn;
   options.on_line = [&](int descriptor, std::string_view line) {
+    byte_count += line.size() + 1;
+    if (byte_count > kOutputBytesMax || read_printed_assertion(programs, {Who::kCheck}, line))
+      return;
     if (descriptor == 1) output.append(line).push_back('\n');
     if (!trimmed(line).empty()) log.add({}, line);
+  };
+  options.on_sdk_line = [&](std::string_view line) {
+    read_sdk_line(programs, {Who::kCheck}, line);
   };
   Machine machine(std::move(options));
   const std::string error = machine.start(launch->start);
   machine.write_input(history.json);
   machine.close_input();
-  for (Time now{}; machine.is_running() && now < Time(kCheckTimeMax);) now = machine.run(now);
+  for (Time now{}; machine.is_running() && now < Time(kCheckTimeMax);) {
+    now = machine.run(now);
+    if (byte_count > kOutputBytesMax)
+      return programs.oracles.give_up("the check program prints more than 16 MiB");
+  }
   result.inputs.merge(machine.inputs());
   if (!error.empty() || !machine.breakdown().empty()) {
     return programs.oracles.give_up("the check program: " +
@@ -98,12 +122,15 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   }
   const std::optional<ProgramExit> exit = machine.exit();
   const bool has_succeeded = exit && exit->code == 0 && exit->signal == 0;
-  std::vector<Finding> findings = findings_in(output, history);
+  std::vector<Finding> findings = findings_in(output, history, programs.doubt);
   // A check that has failed is better described by its end than by what it has printed.
   if (!has_succeeded)
     std::erase_if(findings, [](const Finding& one) { return one.oracle != Oracle::kRule; });
   programs.report(findings);
-  if (has_succeeded || programs.oracles.violation()) return;
+  const auto is_admitted = [&](const Finding& one) { return programs.is_admitted(one); };
+  if (has_succeeded || programs.oracles.has_new_violation() ||
+      !std::ranges::all_of(findings, is_admitted))
+    return;
   if (!machine.lacks().empty()) {
     return programs.oracles.give_up("the check program fails, and the simulator lacks " +
                                     json_string(machine.lacks().begin()->first));

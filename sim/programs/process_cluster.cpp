@@ -9,6 +9,8 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "core/text.h"
+#include "sim/plan/fault_kinds.h"
+#include "sim/plan/plan.h"
 #include "sim/world/fault_runner.h"
 
 namespace tally::sim {
@@ -99,6 +101,35 @@ void ProcessCluster::step_fault(const Fault& /*fault*/, const std::vector<uint32
   }
 }
 
+std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
+                                                    const std::vector<uint32_t>& targets,
+                                                    const std::vector<bool>& links) const {
+  uint64_t count = 0;
+  if (traits_of(fault.kind()).scope != FaultScope::kHost) {
+    const uint32_t node_count = programs_.node_count();
+    for (const Program* from : programs_.all) {
+      for (uint32_t to = 0; to < node_count; ++to) {
+        const bool is_hit = from->number() < node_count
+                                ? links[from->number() * node_count + to]
+                                : fault.clients() && std::ranges::count(targets, to) > 0;
+        if (is_hit) count += from->recorder().contact_with(to).attempt_count;
+      }
+    }
+    // The built-in clients have no programs.
+    return count + (fault.clients() ? programs_.history.size() : 0);
+  }
+  for (const uint32_t number : targets) {
+    const ProcessHost& node = *nodes_[number];
+    switch (fault.kind()) {
+      case DISK_FULL: count += node.program().machine().disk_trouble_count(); break;
+      case SLOW_DISK:
+      case DISK_STALL: count += node.point_count(DiskPoint::kBeforeSync); break;
+      default: return std::nullopt;
+    }
+  }
+  return count;
+}
+
 bool ProcessCluster::may_damage(const Host& host) {
   const auto is_hit = [&](const Host* one) { return one == &host || one->is_damaged(); };
   if (2 * std::ranges::count_if(all_hosts_, is_hit) < std::ssize(all_hosts_) ||
@@ -117,13 +148,13 @@ bool ProcessCluster::may_damage(const Host& host) {
 // Returns true if the node has never worked: the set-up waits for it, or clients have asked it in
 // vain.
 bool ProcessCluster::is_left_out(const ProcessHost& node) const {
-  if (phase_ < Phase::kTest) return !run_.faults.has_begun() && &node == late_node();
+  if (phase_ < Phase::kTest) return !run_.faults.has_begun() && waits_for(node);
   const auto has_asked = [&](const Program* client) {
     return client->number() >= programs_.node_count() &&
-           client->recorder().has_tried_to_reach(node.number());
+           client->recorder().contact_with(node.number()).attempt_count > 0;
   };
   const bool asks_all = programs_.setup.clients.empty() && !programs_.setup.has_free_clients;
-  return !node.program().launch().probe && !node.program().recorder().has_answered() &&
+  return !node.program().launch().probe && !node.program().recorder().answered_at() &&
          (asks_all || std::ranges::any_of(programs_.all, has_asked));
 }
 
@@ -152,17 +183,34 @@ void ProcessCluster::report_lacks() {
       insistent += fmt::format(" n{} keeps asking, and never works.", node->id().value());
   }
   if (missed.empty()) return;
-  programs_.oracles.give_up(
-      fmt::format("the simulator lacks {}.{} If the programs can do without, list that as "
-                  "harmless_lacks in the cluster file",
-                  fmt::join(missed, ", "), insistent));
+  const std::optional<Violation>& violation = programs_.oracles.violation();
+  programs_.oracles.give_up(fmt::format(
+      "the simulator lacks {}.{} If the programs can do without, list that as harmless_lacks in "
+      "the cluster file{}",
+      fmt::join(missed, ", "), insistent,
+      violation ? ". That may be why the run has ended thus: " + violation->message : ""));
 }
 
-void ProcessCluster::finish(Digest& /*digest*/) {
-  RunResult& result = run_.result;
-  clients_->judge(result, run_.story);
-  if (!programs_.oracles.limit()) check_if_vacuous(!programs_.setup.has_free_clients);
-  report_lacks();
+void ProcessCluster::count_work() {
+  const std::vector<uint64_t>& fired = run_.faults.fired();
+  for (const auto& [kind, at] : run_.faults.first_fired_at()) {
+    programs_.work.faults[fault_name(kind)].good = fired[static_cast<size_t>(kind)];
+  }
+  for (const auto& [kind, count] : run_.faults.unfelt())
+    programs_.work.faults[fault_name(kind)].bad = count;
+  for (const auto& [name, command] : programs_.setup.nodes.front().actions)
+    programs_.work.actions[printable(name)];
+  run_.result.work = programs_.work;
+}
+
+void ProcessCluster::add_remarks() {
+  for (const auto& node : nodes_) {
+    if (phase_ < Phase::kLastWork || node->program().launch().probe || !node->has_fallen_silent())
+      continue;
+    ++programs_.remarks[fmt::format(
+        "n{} has served, but not since its last start, although it was asked; give it a probe",
+        node->id().value())];
+  }
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
   if (programs_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
     ++programs_.remarks["no line of any log contains the text of leads_when"];
@@ -178,6 +226,20 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   if (setup.model == nullptr && !setup.check && !clients_judge && programs_.properties.empty()) {
     ++programs_.remarks["there is no model, check or assertion, so no answer is judged"];
   }
+}
+
+void ProcessCluster::finish(Digest& /*digest*/) {
+  RunResult& result = run_.result;
+  for (const auto& node : nodes_) node->finish();
+  // Until now, a second violation was most likely a consequence of the first.
+  programs_.oracles.set_known_failures(programs_.setup.known_failures);
+  clients_->judge(result, run_.story);
+  if (result.is_ok() && !programs_.doubt.empty())
+    result.set_verdict(RunResult::Verdict::kUndecided, programs_.doubt);
+  if (!programs_.oracles.limit()) check_if_vacuous(!programs_.setup.has_free_clients);
+  report_lacks();
+  add_remarks();
+  count_work();
   for (const auto& [key, property] : programs_.properties) result.properties.push_back(property);
   result.remarks = programs_.remarks;
   for (const Program* program : programs_.all) program->recorder().add_to(result);

@@ -30,6 +30,7 @@ class ProcessCluster final : public Cluster {
   // The emulation may be at fault, so this says nothing about the programs.
   void on_breakdown(const std::string& why) override { programs_.oracles.give_up(why); }
   void finish(Digest& digest) override;
+  std::string follow_up(const std::function<bool()>& step) override;
   std::string save_files(const std::string& directory) override;
   const Host* leader() const override;
   Side leaders_side() const override;
@@ -37,6 +38,8 @@ class ProcessCluster final : public Cluster {
   void step_fault(const Fault& fault, const std::vector<uint32_t>& targets,
                   const std::vector<uint32_t>& peers, uint64_t step) override;
   void end_fault(const Fault& fault, Host& host) override;
+  std::optional<uint64_t> exposure_to(const Fault& fault, const std::vector<uint32_t>& targets,
+                                      const std::vector<bool>& links) const override;
   bool may_damage(const Host& host) override;
 
  private:
@@ -58,17 +61,21 @@ class ProcessCluster final : public Cluster {
   // ---- process_phases.cpp
   void enter(Phase phase);
   bool is_complete() const;
-  const ProcessHost* late_node() const;
+  bool waits_for(const ProcessHost& node) const;
   void on_deadline();
+  std::string complaints() const;
   VirtualTime settled_at() const;
   void begin_stage(uint64_t stage);
   void take_own_seed();
+  void set_noise(const Params& params);
   void begin_clients();
   void heal();
   void run_setup();
 
   bool is_left_out(const ProcessHost& node) const;
   void report_lacks();
+  void add_remarks();
+  void count_work();
 
   Programs programs_;
   std::vector<std::unique_ptr<ProcessHost>> nodes_;
@@ -76,6 +83,7 @@ class ProcessCluster final : public Cluster {
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};
   VirtualTime deadline_{};  // of the phase
+  VirtualTime healed_at_{};
   std::optional<Program> setup_machine_;
   std::optional<Errand> setup_;
   bool has_setup_said_complete_ = false;

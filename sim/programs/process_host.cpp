@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "core/text.h"
@@ -40,6 +41,9 @@ ProcessHost::ProcessHost(Programs& programs, uint32_t number)
         return true;
       }) {
   program_.on_setup_complete([this] { life_.has_said_ready = has_been_up_ = true; });
+  program_.on_crash([this](const Crash& crash) {
+    return failures_.take(crash, has_met_disk_error() || has_damaged_disk_);
+  });
 }
 
 // ---- Starts
@@ -99,7 +103,8 @@ void ProcessHost::start_program() {
 
 void ProcessHost::destroy_node() {
   program_.machine().kill();
-  for (const Errand& action : actions_) ++programs_.remarks[action.name() + " is interrupted"];
+  failures_.report();
+  for (const auto& [name, action] : actions_) ++programs_.work.actions[name].unfinished;
   actions_.clear();
   probe_.reset();
   preparing_.reset();
@@ -116,24 +121,33 @@ void ProcessHost::run_node() {
   notes_.clear();
   if (now() >= life_.killed_at) {
     exit_text_ = "is killed by its operator";
+    ++programs_.remarks[life_.kill_remark];
     return program_.machine().kill();
   }
   Time next = std::min(program_.run(now()), life_.killed_at);
   if (is_crashing()) return;
   if (!has_process()) return judge_exit();
-  next = std::min(next, continue_preparing());
+  next = std::min({next, continue_preparing(), continue_watching()});
   set_deadline(std::min(next, continue_errands()));
+}
+
+Time ProcessHost::continue_watching() {
+  const std::optional<Duration> left = failures_.time_left();
+  if (left > Duration(0)) return now() + *left;
+  if (left) failures_.report();
+  return kNever;
 }
 
 Time ProcessHost::continue_errands() {
   Time next = kNever;
-  for (Errand& action : actions_) {
+  for (auto& [name, action] : actions_) {
     next = std::min(next, action.step(now()));
     if (!action.is_over()) continue;
-    ++programs_.remarks[action.name() + (action.has_succeeded() ? " succeeds" : " fails")];
+    Attempts& attempts = programs_.work.actions[name];
+    ++(action.has_succeeded() ? attempts.good : attempts.bad);
     next = now();  // what it has left behind is gone
   }
-  actions_.remove_if([](const Errand& action) { return action.is_over(); });
+  actions_.remove_if([](const auto& one) { return one.second.is_over(); });
   const std::optional<ProgramStart>& probe = program_.launch().probe;
   if (!is_checked_ || !is_up()) return next;
   if (!probe) {
@@ -157,14 +171,7 @@ Time ProcessHost::continue_errands() {
 
 void ProcessHost::read_log(std::string_view line) {
   const Launch& launch = program_.launch();
-  // A sanitizer's report is a bug, in whichever process and however that ends.
-  const size_t summary = line.find("SUMMARY: ");
-  if (summary != std::string_view::npos &&
-      line.substr(summary + 9, 28).find("Sanitizer: ") != std::string_view::npos) {
-    programs_.oracles.violate(
-        Oracle::kProcess, "a sanitizer reports an error",
-        fmt::format("n{} prints {}", id().value(), printable(line.substr(summary, 300))));
-  }
+  failures_.on_line(line);
   if (!life_.has_said_ready && line.find(launch.ready_when) != std::string_view::npos) {
     life_.has_said_ready = has_been_up_ = true;
   }
@@ -215,6 +222,25 @@ std::string ProcessHost::complaint() const {
   return has_damaged_disk_ ? "has a damaged disk, and " + text : text;
 }
 
+std::string ProcessHost::symptom() const {
+  if (preparing_) return preparing_->symptom();
+  if (is_up() && probe_) return probe_->symptom();
+  if (!has_node()) return program_.symptom();
+  const std::string error = program_.log().symptom(life_.started_at);
+  return error.empty() ? "a node is not up" : error;
+}
+
+bool ProcessHost::has_fallen_silent() const {
+  const auto has_asked = [&](const Program* client) {
+    return client->number() >= programs_.node_count() &&
+           client->recorder().contact_with(number()).last_at >
+               life_.started_at + programs_.setup.starts_within;
+  };
+  const std::optional<VirtualTime> answered_at = program_.recorder().answered_at();
+  return answered_at && answered_at < life_.started_at &&
+         std::ranges::any_of(programs_.all, has_asked);
+}
+
 bool ProcessHost::has_met_disk_error() const {
   return program_.machine().disk_trouble_count() > life_.earlier_disk_trouble_count;
 }
@@ -229,12 +255,15 @@ Duration ProcessHost::settling_time_left() const {
 void ProcessHost::judge_exit() {
   exit_text_ = program_.exit_text();
   const std::optional<ProgramExit> exit = program_.machine().exit();
+  const bool may_exit = program_.launch().may_exit;
+  // Nothing excuses a crash, which failures_ will report.
+  if (failures_.has_crash() && (has_met_disk_error() || has_damaged_disk_ || may_exit)) return;
   if (has_met_disk_error()) {
     exit_text_ += ", as it may after a full or failing disk";
+    ++programs_.remarks["a server ends after a full or failing disk, and is started again"];
     return;
   }
   if (life_.was_asked_to_stop || !exit) return;
-  const bool may_exit = program_.launch().may_exit;
   if (has_damaged_disk_ && (!may_exit || exit->code != 0 || exit->signal != 0)) {
     exit_text_ += ", as it may with a damaged disk";
     has_noticed_damage_ = true;
@@ -242,6 +271,7 @@ void ProcessHost::judge_exit() {
     return;
   }
   if (may_exit) {
+    ++programs_.remarks["a server ends as may_exit allows, and is started again"];
     const bool has_failed = exit->code != 0 || exit->signal != 0;
     failed_start_count_ =
         has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
@@ -311,10 +341,12 @@ bool ProcessHost::begin_fault(const Fault& fault) {
       return count > 0;
     }
     case ACTION:
-      actions_.emplace_back(programs_, program_, program_.launch().actions.at(fault.action()),
-                            Errand::Rules{.name = "the action " + printable(fault.action()),
-                                          .attempt_max = programs_.setup.recovers_within / 2,
-                                          .is_repeated = false});
+      actions_.emplace_back(
+          std::piecewise_construct, std::tuple(printable(fault.action())),
+          std::forward_as_tuple(programs_, program_, program_.launch().actions.at(fault.action()),
+                                Errand::Rules{.name = "the action " + printable(fault.action()),
+                                              .attempt_max = programs_.setup.recovers_within / 2,
+                                              .is_repeated = false}));
       return true;
     default: return false;
   }
@@ -326,13 +358,21 @@ void ProcessHost::end_fault(const Fault& fault) {
   run_soon();
 }
 
+void ProcessHost::kill_at(Time at, const char* remark) {
+  if (at >= life_.killed_at) return;
+  life_.killed_at = at;
+  life_.kill_remark = remark;
+  run_soon();
+}
+
 void ProcessHost::upgrade() {
   is_upgraded_ = true;
   ++programs_.remarks["a node is upgraded"];
   programs_.say(number(), has_node() ? "gets SIGTERM for its upgrade" : "will start upgraded");
   if (has_node()) {
     life_.was_asked_to_stop = true;
-    life_.killed_at = std::min(life_.killed_at, now() + programs_.setup.recovers_within / 3);
+    kill_at(now() + programs_.setup.recovers_within / 3,
+            "a server does not end for its upgrade, and is killed");
     program_.machine().send_signal(kSigterm);
   }
   check();
@@ -341,17 +381,20 @@ void ProcessHost::upgrade() {
 void ProcessHost::restart_after_disk_error() {
   if (!has_node() || !has_met_disk_error()) return;
   programs_.say(number(), "has met a full or failing disk, so its operator restarts it");
-  life_.killed_at = now();
-  run_soon();
+  kill_at(now(),
+          "a server that has met a full or failing disk is killed at healing, and started again");
 }
 
 bool ProcessHost::replace_if_damaged() {
+  constexpr const char* kRemark = "a server does not work after damage, and gets a new disk";
   if (has_passed() || !has_damaged_disk_ || has_noticed_damage_) return false;
   programs_.say(number(), complaint());
-  ++programs_.remarks["a server does not work after damage, and gets a new disk"];
   has_noticed_damage_ = true;
-  life_.killed_at = now();
-  run_soon();
+  if (has_node()) {
+    kill_at(now(), kRemark);
+  } else {
+    ++programs_.remarks[kRemark];
+  }
   return true;
 }
 

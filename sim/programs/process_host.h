@@ -6,9 +6,11 @@
 #include <list>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "sim/programs/errand.h"
+#include "sim/programs/failure_watch.h"
 #include "sim/programs/programs.h"
 #include "sim/world/host.h"
 
@@ -40,6 +42,15 @@ class ProcessHost final : public Host {
   bool has_passed() const { return !is_checked_; }
   // Says why the node is not prepared, not up, or has not passed, without its name.
   std::string complaint() const;
+  // The same in words that other runs share.
+  std::string symptom() const;
+  // Call this when the run has ended.
+  void finish() { failures_.report(); }
+  // Returns true if the node has answered clients, but not since its last start, although one has
+  // asked when it should have been up.
+  bool has_fallen_silent() const;
+  // Makes all its files durable.
+  void write_back() { program_.machine().sync(); }
   // Returns true during an action, and while the operator waits for the program to end.
   bool occupies_operator() const {
     return !actions_.empty() || (has_node() && life_.killed_at != kNever);
@@ -68,7 +79,8 @@ class ProcessHost final : public Host {
     bool was_asked_to_stop = false;
     bool has_said_ready = false;
     Time killed_at = kNever;  // by the operator, unless it has ended by then
-    uint64_t election = 0;    // Programs::election_count when it last said that it leads
+    const char* kill_remark = "";
+    uint64_t election = 0;  // Programs::election_count when it last said that it leads
   };
 
   void create_node() override;
@@ -83,6 +95,8 @@ class ProcessHost final : public Host {
   bool has_met_disk_error() const;
   Duration settling_time_left() const;
   void judge_exit();
+  Time continue_watching();
+  void kill_at(Time at, const char* remark);
   void run_soon();
 
   Programs& programs_;
@@ -98,10 +112,11 @@ class ProcessHost final : public Host {
   bool is_upgraded_ = false;
   bool is_checked_ = false;  // see check()
   Program program_;
+  FailureWatch failures_{programs_, program_};
   // These end with the program's processes.
   std::optional<Errand> preparing_;
   std::optional<Errand> probe_;
-  std::list<Errand> actions_;
+  std::list<std::pair<std::string, Errand>> actions_;  // with their names
 };
 
 }  // namespace tally::sim

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "core/check.h"
+#include "sim/plan/failure_id.h"
+#include "sim/plan/planner.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
@@ -13,6 +15,7 @@
 namespace tally::sim {
 
 void ProcessCluster::start() {
+  if (has_stages(run_.spec.params)) set_noise(run_.spec.subject.planner->calm());
   if (programs_.setup.has_first_start() || has_stages(run_.spec.params)) {
     enter(Phase::kPrepare);
     after_event();
@@ -49,7 +52,7 @@ bool ProcessCluster::is_complete() const {
     case Phase::kSettle: return programs_.now() >= settled_at();
     case Phase::kTest: return false;  // on_deadline() ends it
     case Phase::kLastWork: return clients_->is_done();
-    default: return late_node() == nullptr;
+    default: return std::ranges::none_of(nodes_, [&](const auto& one) { return waits_for(*one); });
   }
 }
 
@@ -63,16 +66,13 @@ VirtualTime ProcessCluster::settled_at() const {
   return entered_at_ + setup.starts_within + (waits ? setup.recovers_within : ms(0));
 }
 
-// Returns a node for which the phase waits, or null.
-const ProcessHost* ProcessCluster::late_node() const {
-  for (const auto& node : nodes_) {
-    const bool is_late = phase_ == Phase::kPrepare   ? node->is_unprepared()
-                         : phase_ == Phase::kComeUp  ? !node->is_up()
-                         : phase_ == Phase::kActions ? node->occupies_operator()
-                                                     : !node->has_passed();
-    if (is_late) return node.get();
+bool ProcessCluster::waits_for(const ProcessHost& node) const {
+  switch (phase_) {
+    case Phase::kPrepare: return node.is_unprepared();
+    case Phase::kComeUp: return !node.is_up();
+    case Phase::kActions: return node.occupies_operator();
+    default: return !node.has_passed();
   }
-  return nullptr;
 }
 
 void ProcessCluster::enter(Phase phase) {
@@ -162,12 +162,22 @@ void ProcessCluster::take_own_seed() {
   }
   run_.clients.set_seed(spec.seed);
   run_.workload.redraw(spec.seed, spec.params);
+  set_noise(spec.params);
+}
+
+void ProcessCluster::set_noise(const Params& params) {
+  run_.hosts.network.set_params(params.network());
+  run_.hosts.tcp->set_noise(params);
+  for (Host* host : all_hosts_) host->set_disk_latency(params.disk());
 }
 
 void ProcessCluster::begin_clients() {
   phase_ = Phase::kTest;
   programs_.test_begin = programs_.now();
   run_.result.test_begin = programs_.now().time_since_epoch();
+  if (run_.spec.params.disk().written_back()) {
+    for (const auto& node : nodes_) node->write_back();
+  }
   clients_->start();
   if (has_stages(run_.spec.params)) return;
   deadline_ = programs_.now() + ms(run_.spec.params.duration_ms());
@@ -188,6 +198,7 @@ void ProcessCluster::run_setup() {
 void ProcessCluster::heal() {
   const Host* leader_host = leader();
   run_.result.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
+  healed_at_ = programs_.now();
   end_faults();
   for (const auto& node : nodes_) {
     node->resume();
@@ -209,9 +220,7 @@ void ProcessCluster::on_deadline() {
     if (has_new_disk) return enter(Phase::kRejoin);
   }
   const ClusterSetup& setup = programs_.setup;
-  const ProcessHost* node = late_node();
-  std::string why = setup_ ? setup_->failure_text() : "";
-  if (phase_ != Phase::kSetUp) why = fmt::format("n{} {}", node->id().value(), node->complaint());
+  std::string why = complaints();
   if (phase_ == Phase::kRejoin) {
     return programs_.oracles.violate(
         Oracle::kLiveness, "a healed node does not work again",
@@ -220,11 +229,43 @@ void ProcessCluster::on_deadline() {
   }
   why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
                     (setup.starts_within + setup.recovers_within) / ms(1), why);
+  const auto first = std::ranges::find_if(nodes_, [&](const auto& one) { return waits_for(*one); });
+  const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (run_.faults.has_begun()) {
-    return programs_.oracles.violate(Oracle::kLiveness,
-                                     "faults in its first start stop the cluster", why);
+    return programs_.oracles.violate(
+        Oracle::kLiveness, with_symptom("faults in its first start stop the cluster", symptom),
+        why);
   }
-  programs_.oracles.violate(Oracle::kSetup, "the set-up of the cluster file fails", why);
+  programs_.oracles.violate(Oracle::kSetup,
+                            with_symptom("the set-up of the cluster file fails", symptom), why);
+}
+
+// Says what the phase still waits for. Nodes with the same complaint are named together.
+std::string ProcessCluster::complaints() const {
+  if (setup_) return setup_->failure_text();
+  std::string text;
+  std::string last;
+  for (const auto& node : nodes_) {
+    if (!waits_for(*node)) continue;
+    const std::string complaint = node->complaint();
+    add_to_list(text, "; ",
+                fmt::format("n{} {}", node->id().value(), complaint == last ? "too" : complaint));
+    last = complaint;
+  }
+  return text;
+}
+
+std::string ProcessCluster::follow_up(const std::function<bool()>& step) {
+  if (!run_.result.violates(Oracle::kLiveness)) return {};
+  run_.narrator.write_line(
+      {programs_.now(), {Who::kPhase}, "the time is over; the run goes on to see if they recover"});
+  const VirtualTime until = programs_.now() + 3 * programs_.setup.recovers_within;
+  run_.hosts.queue.push(until, EventKind::kPhase, 0);
+  deadline_ = VirtualTime::max();
+  while (!is_complete() && programs_.now() < until && step()) {
+  }
+  return fmt::format(". It {} {} s", is_complete() ? "recovered after" : "did not recover within",
+                     (programs_.now() - healed_at_) / ms(1000));
 }
 
 }  // namespace tally::sim

@@ -57,7 +57,9 @@ void keep_only_faults(int64_t election_ms, Scenario& scenario) {
 }
 
 // Real servers are tuned for a data centre, whatever their election timeout is.
-void draw_data_centre(const ParamDrawer& drawer, int64_t election_ms, Params& params) {
+// `boot` draws what cannot change after a boot.
+void draw_data_centre(const ParamDrawer& drawer, const ParamDrawer& boot, int64_t election_ms,
+                      Params& params) {
   const int64_t slowest_us = election_ms * 1000 / 20;
   Params::Network& network = *params.mutable_network();
   network.set_latency_us_max(
@@ -67,13 +69,14 @@ void draw_data_centre(const ParamDrawer& drawer, int64_t election_ms, Params& pa
   network.set_duplicate_ppm(drawer.one_of("network.duplicate_ppm", {0, 0, 1000, 50000}));
   network.set_heavy_tail_ppm(drawer.one_of("network.heavy_tail_ppm", {0, 0, 1000, 20000}));
   Params::Tcp& tcp = *params.mutable_tcp();
-  tcp.set_buffer_bytes(drawer.one_of("tcp.buffer_bytes", {16'384, 262'144, 1'048'576}));
+  tcp.set_buffer_bytes(boot.one_of("tcp.buffer_bytes", {16'384, 262'144, 1'048'576}));
   tcp.set_split_percent(drawer.one_of("tcp.split_percent", {0, 10, 30}));
   Params::Disk& disk = *params.mutable_disk();
   disk.set_sync_us_max(std::min(slowest_us, drawer.one_of("disk.latency", {500, 2000, 10'000})));
   disk.set_sync_us_min(disk.sync_us_max() / 5);
-  params.mutable_clock()->set_offset_ms_max(drawer.one_of("clock.offset_ms_max", {0, 20, 20, 20}));
-  params.mutable_clock()->set_rate_ppm_max(drawer.one_of("clock.rate_ppm_max", {0, 100, 500}));
+  disk.set_written_back(has_stages(params) && drawer.chance("disk.written_back", 85));
+  params.mutable_clock()->set_offset_ms_max(boot.one_of("clock.offset_ms_max", {0, 20, 20, 20}));
+  params.mutable_clock()->set_rate_ppm_max(boot.one_of("clock.rate_ppm_max", {0, 100, 500}));
 }
 
 // Each seed switches about half of the kinds off. Returns true if it favours gray failures.
@@ -104,14 +107,15 @@ bool draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& par
   return true;
 }
 
-// The times in a scenario that names no boot count as they do without one. And faults in the first
-// start make it a boot of its own.
-int64_t boot_seed_for(const Scenario& asked, uint64_t seed, int64_t first_start_count) {
+// The times in a scenario that names no boot count as they do without one. And faults or requests
+// in the first start make it a boot of its own.
+int64_t boot_seed_for(const Scenario& asked, uint64_t seed, bool disturbs_first_start) {
   const Params& given = asked.params();
   if (given.has_boot_seed()) return given.boot_seed();
-  if (given.faults().has_first_start()) first_start_count = given.faults().first_start();
+  if (given.faults().has_first_start()) disturbs_first_start = given.faults().first_start() > 0;
   const bool has_times = asked.has_seed() || !asked.fault().empty() || !asked.operation().empty();
-  if (first_start_count > 0 || (has_times && !asked.swarm())) return 0;
+  // A boot would be calm, whatever the scenario says.
+  if (disturbs_first_start || ((has_times || given.has_network()) && !asked.swarm())) return 0;
   return static_cast<int64_t>(seed / kSeedsPerBoot + 1);
 }
 
@@ -176,16 +180,17 @@ class ProgramPlanner final : public Planner {
     Params params = calm();
     const ParamDrawer drawer(seed);
     Params::Faults& faults = *params.mutable_faults();
+    const bool disturbs_first_start = asked.swarm() && drawer.chance("faults.first_start", 12);
     if (asked.swarm() && setup_->shows_readiness()) {
-      faults.set_first_start(drawer.chance("faults.first_start", 12) ? drawer.between("count", 1, 2)
-                                                                     : 0);
+      faults.set_first_start(disturbs_first_start ? drawer.between("count", 1, 2) : 0);
     }
-    params.set_boot_seed(boot_seed_for(asked, seed, faults.first_start()));
+    params.set_boot_seed(boot_seed_for(asked, seed, disturbs_first_start));
     if (!asked.swarm()) {
       if (!asked.params().has_boot_seed()) adjust(params);
       return params;
     }
     draw_data_centre(
+        drawer,
         has_stages(params) ? ParamDrawer(static_cast<uint64_t>(params.boot_seed())) : drawer,
         election_ms(), params);
     int64_t window_ms = election_ms() * drawer.one_of("duration_ms", {3, 4, 4, 5, 6, 6, 8, 12});
@@ -272,6 +277,12 @@ class ProgramPlanner final : public Planner {
   void add_details(uint64_t seed, const FaultDrawer& drawer, uint64_t fault_id,
                    Fault& fault) const {
     if (fault.kind() == CLOCK_JUMP && fault.by_ms() % 2 == 1) fault.set_by_ms(-fault.by_ms());
+    if (fault.kind() == DISK_FULL) {
+      // Servers write little in a run, and mostly into blocks that they have.
+      const int64_t manner = drawer.between(fault_id, FaultAspect::kFullManner, 1, 8);
+      if (manner > 1) fault.set_room_bytes(0);
+      if (manner > 3) fault.set_copy_on_write(true);
+    }
     if (fault.kind() == ACTION) {
       const auto& actions = setup_->nodes.front().actions;
       const int64_t which =
@@ -311,7 +322,7 @@ class ProgramPlanner final : public Planner {
 void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetup>& setup) {
   subject.planner = std::make_shared<ProgramPlanner>(setup);
   declare_world(subject);
-  declare(subject, {"boot_seed", "disk.harsh", "network.duplicate_ppm"});
+  declare(subject, {"boot_seed", "disk.harsh", "disk.written_back", "network.duplicate_ppm"});
   if (setup->shows_readiness()) declare(subject, {"faults.first_start"});
   for (const FaultKind kind : setup->faults) {
     // A scenario may have a partition of a single node, to cut off the clients.

@@ -82,6 +82,26 @@ void shorten_log(std::string& text) {
   text.replace(size, std::string::npos, "...");
 }
 
+// A write without an answer may have done anything to its key, although no judge can name it.
+void add_unanswered_writes(const std::vector<RequestRecord>& all, VirtualTime end,
+                           std::vector<InvolvedRequest>& involved) {
+  constexpr size_t kAddedMax = 6;
+  std::set<std::string> keys;
+  for (const RequestRecord& request : all) {
+    const auto is_it = [&](const InvolvedRequest& one) {
+      return one.client == request.client && one.invoke_ns == request.invoke_ns;
+    };
+    if (std::ranges::any_of(involved, is_it)) keys.insert(request.key);
+  }
+  const size_t count_max = involved.size() + kAddedMax;
+  for (auto one = all.rbegin(); one != all.rend() && involved.size() < count_max; ++one) {
+    if (one->is_unanswered_write && keys.contains(one->key) &&
+        VirtualTime(Duration(one->invoke_ns)) <= end) {
+      involved.push_back({one->client, one->invoke_ns, one->return_ns});
+    }
+  }
+}
+
 }  // namespace
 
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
@@ -121,7 +141,8 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
   std::erase_if(lines, [&](const TraceLine& line) { return line.at > end; });
   const size_t count = lines.size();
   if (line_count_max > 0) fold_lost_files(result.programs, lines);
-  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  std::vector<InvolvedRequest> involved = involved_requests(result);
+  add_unanswered_writes(result.requests, end, involved);
   const auto is_involved = [&](const TraceLine& line) {
     const int64_t at_ns = line.at.time_since_epoch().count();
     return std::ranges::any_of(involved, [&](const InvolvedRequest& one) {

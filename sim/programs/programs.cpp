@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
@@ -21,8 +22,8 @@ Who Programs::who(uint32_t number) const {
   return number < node_count() ? Who::node(number + 1) : Who::client(number - node_count());
 }
 
-void Programs::say(uint32_t number, std::string_view text, TraceLine::Kind kind) const {
-  if (narrator != nullptr) narrator->write_line({now(), who(number), printable(text), kind});
+void Programs::say(Who who, std::string_view text, TraceLine::Kind kind) const {
+  if (narrator != nullptr) narrator->write_line({now(), who, printable(text), kind});
 }
 
 std::string fit_for_verdict(std::string_view text) {
@@ -35,8 +36,23 @@ std::string clause_from(std::string_view text) {
   return printable(trimmed(text).substr(0, kBytesMax));
 }
 
+bool Programs::follows_fault(VirtualTime at, const std::set<FaultKind>& kinds) const {
+  return std::ranges::any_of(faults.first_fired_at(), [&](const auto& first) {
+    return first.second <= at && (kinds.empty() || kinds.contains(first.first));
+  });
+}
+
+VirtualTime Programs::end_of(const Call& call) const {
+  return call.return_time ? VirtualTime(Duration(*call.return_time)) : now();
+}
+
+// A rule is broken when the last of the requests that show it has ended.
 bool Programs::is_admitted(const Finding& finding) const {
-  return faults.has_begun() && setup.admitted.contains(finding.clause);
+  VirtualTime broken_at = finding.calls.empty() ? now() : VirtualTime();
+  for (const size_t index : finding.calls) broken_at = std::max(broken_at, end_of(history[index]));
+  const auto [begin, end] = setup.admitted.equal_range(finding.clause);
+  return std::any_of(begin, end,
+                     [&](const auto& one) { return follows_fault(broken_at, one.second); });
 }
 
 void Programs::report(const std::vector<Finding>& findings) {
@@ -58,9 +74,12 @@ void Programs::report(const std::vector<Finding>& findings) {
           "{} client {}'s {}{} → {} ({} to {} ms)", involved.size() == 1 ? ":" : ";", one.client,
           one.request, setup.is_eventual && one.node ? fmt::format(" at n{}", *one.node + 1) : "",
           one.is_answered() ? answer_text(one.answer()) : outcome, ms_text(one.invoke_time),
-          ms_text(one.return_time.value_or(now().time_since_epoch().count()))));
+          ms_text(end_of(one).time_since_epoch().count())));
     }
-    return oracles.violate(finding.oracle, finding.clause, message, {}, std::move(involved));
+    if (setup.admitted.contains(finding.clause)) {
+      message += ". The file admits this, but only after a fault that may cause it";
+    }
+    oracles.violate(finding.oracle, finding.clause, message, {}, std::move(involved));
   }
 }
 
@@ -104,7 +123,8 @@ MachineOptions Program::options(SimDisk* disk) {
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
   if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
   chosen.on_sdk_line = [this](std::string_view line) {
-    if (!read_sdk_line(programs_, number_, line)) return;
+    programs_.has_seen_sdk = true;
+    if (!read_sdk_line(programs_, programs_.who(number_), line)) return;
     const bool is_late = programs_.test_begin > VirtualTime() &&
                          !programs_.setup.shows_readiness() && !programs_.faults.has_begun() &&
                          number_ < programs_.node_count();
@@ -113,12 +133,18 @@ MachineOptions Program::options(SimDisk* disk) {
     }
     if (setup_listener_) setup_listener_();
   };
+  chosen.on_crash = [this](const Crash& crash) {
+    programs_.say(number_, "its process " + text_of(crash));
+    if (!crash_listener_ || !crash_listener_(crash))
+      ++programs_.remarks["the process " + text_of(crash)];
+  };
   chosen.observer = &recorder_;
   return chosen;
 }
 
 void Program::on_line(int descriptor, std::string_view line) {
   if (line.ends_with('\r')) line.remove_suffix(1);
+  if (read_printed_assertion(programs_, programs_.who(number_), line)) return;
   if (number_ >= programs_.node_count()) {
     if (std::optional<Finding> finding = broken_rule_in(line)) {
       programs_.say(number_, "finds a rule broken: " + finding->clause);
@@ -164,6 +190,10 @@ std::string exit_text_of(const ProgramExit& exit) {
   if (exit.is_out_of_memory) return "is killed for lack of memory";
   return exit.signal != 0 ? fmt::format("dies of the signal {}", exit.signal)
                           : fmt::format("exits with the code {}", exit.code);
+}
+
+std::string text_of(const Crash& crash) {
+  return printable(crash.program) + " " + exit_text_of({.signal = crash.signal});
 }
 
 // An orderly shutdown takes time after its cause, but a signal does not.

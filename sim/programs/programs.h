@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -20,6 +21,7 @@
 #include "sim/world/host.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
+#include "sim/world/work.h"
 
 namespace tally::sim {
 
@@ -35,6 +37,8 @@ struct Programs {
   Narrator* narrator = nullptr;  // null if the run is not traced
   std::vector<Program*> all = {};
   std::map<std::string, uint64_t> remarks = {};
+  Work work = {};
+  std::string doubt = {};       // why a judge could not decide
   uint64_t election_count = 0;  // how often a line has matched `leads_when`
   bool has_client_printed = false;
   bool has_damaged_file = false;
@@ -48,10 +52,17 @@ struct Programs {
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // `number` is that of the machine.
   Who who(uint32_t number) const;
-  void say(uint32_t number, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const;
+  void say(Who who, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const;
+  void say(uint32_t number, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const {
+    say(who(number), text, kind);
+  }
   VirtualTime calm_until() const { return test_begin + setup.calm_start(env.params); }
+  // Returns true if a fault with an effect has begun by then. No `kinds` stand for all.
+  bool follows_fault(VirtualTime at, const std::set<FaultKind>& kinds = {}) const;
+  // When a request has ended, or now if it is open.
+  VirtualTime end_of(const Call& call) const;
   bool is_admitted(const Finding& finding) const;
-  // The first finding that the cluster file does not admit ends the run. The others are remarks.
+  // A finding that the cluster file admits is a remark. Any other ends the run.
   void report(const std::vector<Finding>& findings);
 };
 
@@ -86,9 +97,14 @@ class Program {
   std::string last_words() const { return log_.last_words(end_began_at()); }
   // What tells this exit from others, in words that other runs share.
   std::string symptom() const;
+  const ProgramLog& log() const { return log_; }
   const Recorder& recorder() const { return recorder_; }
   // `listener` is called when a process says through Antithesis's SDK that its set-up is complete.
   void on_setup_complete(std::function<void()> listener) { setup_listener_ = std::move(listener); }
+  // `listener` returns true if it judges the crash. All others get a remark.
+  void on_crash(std::function<bool(const Crash&)> listener) {
+    crash_listener_ = std::move(listener);
+  }
 
  private:
   MachineOptions options(SimDisk* disk);
@@ -100,6 +116,7 @@ class Program {
   const Launch& launch_;
   const LineReader reader_;
   std::function<void()> setup_listener_;
+  std::function<bool(const Crash&)> crash_listener_;
   ProgramLog log_;
   Recorder recorder_{programs_, number_};
   Machine machine_;
@@ -107,6 +124,8 @@ class Program {
 
 // Such as "exits with the code 1".
 std::string exit_text_of(const ProgramExit& exit);
+// Such as "sh dies of the signal 11".
+std::string text_of(const Crash& crash);
 
 // Returns the seed of a machine in a run with this seed.
 uint64_t machine_seed(uint64_t seed, uint32_t number);

@@ -7,8 +7,20 @@
 
 namespace tally::sim {
 
+void Recorder::on_connect(uint32_t to) {
+  ++contacts_[to].attempt_count;
+  contacts_[to].last_at = programs_.now();
+}
+
+void Recorder::on_received(uint32_t from) {
+  waiting_.insert(from);
+  ++contacts_[from].read_count;
+}
+
 void Recorder::on_sent(uint32_t to, uint64_t bytes) {
+  on_connect(to);
   if (to >= programs_.node_count()) {
+    if (waiting_.contains(to)) answered_at_ = programs_.now();
     counts_.set_answers(counts_.answers() + waiting_.erase(to));
     counts_.set_answer_bytes(counts_.answer_bytes() + bytes);
     return;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -20,13 +21,25 @@ class Recorder final : public MachineObserver {
 
   // Appends to RunResult::activity and programs, unless the machine is a client's.
   void add_to(RunResult& result) const;
-  bool has_tried_to_reach(uint32_t machine) const { return tried_.contains(machine); }
-  bool has_answered() const { return counts_.answers() > 0; }
+  // Connecting and sending count as attempts to reach a machine.
+  struct Contact {
+    uint64_t attempt_count = 0;
+    VirtualTime last_at{};
+    uint64_t read_count = 0;  // of bytes from there
+  };
+  Contact contact_with(uint32_t machine) const {
+    return contacts_.contains(machine) ? contacts_.at(machine) : Contact();
+  }
+  uint64_t bytes_sent_to(uint32_t node) const {
+    return sent_bytes_.contains(node) ? sent_bytes_.at(node) : 0;
+  }
+  // When it has last answered a client.
+  std::optional<VirtualTime> answered_at() const { return answered_at_; }
 
  private:
-  void on_connect(uint32_t to) override { tried_.insert(to); }
+  void on_connect(uint32_t to) override;
   void on_sent(uint32_t to, uint64_t bytes) override;
-  void on_received(uint32_t from) override { waiting_.insert(from); }
+  void on_received(uint32_t from) override;
   void on_synced(uint64_t bytes) override;
   void on_opened(const std::string& path) override;
   void on_lost(const std::vector<std::string>& paths, const std::string& text) override;
@@ -34,7 +47,8 @@ class Recorder final : public MachineObserver {
 
   const Programs& programs_;
   const uint32_t number_;
-  std::set<uint32_t> tried_;
+  std::map<uint32_t, Contact> contacts_;
+  std::optional<VirtualTime> answered_at_;
   std::set<uint32_t> waiting_;  // the machines that have sent something, and got nothing since
   std::map<uint32_t, uint64_t> sent_bytes_;  // by the receiving node
   std::map<std::string, uint64_t> refused_;

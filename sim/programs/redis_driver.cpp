@@ -74,8 +74,14 @@ bool denies_execution(const RespReply& error) {
          std::ranges::any_of(kRefusals, [&](auto word) { return error.text.starts_with(word); });
 }
 
+// Servers have many words for "ask another node", so this lists those for "I do not work".
+bool is_redirect(const RespReply& error) {
+  constexpr std::string_view kTroubles[] = {"LOADING", "MISCONF", "MASTERDOWN", "CLUSTERDOWN"};
+  return std::ranges::none_of(kTroubles, [&](auto word) { return error.text.starts_with(word); });
+}
+
 // It stays with one node until a request fails, and then turns to the next. It repeats nothing. For
-// eventual consistency, its reads always go to its own node.
+// eventual consistency, its reads always go to its own node, and otherwise all that a reader asks.
 class RedisDriver final : public Driver {
  public:
   RedisDriver(Programs& programs, uint32_t client, std::optional<size_t> reader)
@@ -84,6 +90,7 @@ class RedisDriver final : public Driver {
         poller_(tcp_),
         machine_(programs.node_count() + client),
         own_node_(programs.setup.node_of_client(reader.value_or(client))),
+        is_reader_(reader.has_value()),
         turn_(reader.value_or(client)) {}
   ~RedisDriver() override { hang_up(); }
 
@@ -92,7 +99,7 @@ class RedisDriver final : public Driver {
   void send(const std::string& request) override {
     const ClusterSetup& setup = programs_.setup;
     call_ = call_in(request);
-    const bool stays = setup.is_eventual && call_->function == setup.model->reader;
+    const bool stays = setup.is_eventual ? call_->function == setup.model->reader : is_reader_;
     const uint32_t wanted = stays ? own_node_ : setup.node_of_client(turn_);
     if (std::exchange(node_, wanted) != wanted ||
         (socket_ != TcpSocket::kNone &&
@@ -126,7 +133,11 @@ class RedisDriver final : public Driver {
       return status == TcpStatus::kWouldBlock ? Step() : Step{fail("the connection ends")};
     if (reply->type == '?')
       return {fail("this is not the protocol of Redis: " + excerpt(received_))};
-    if (reply->type == '-') return {fail(reply->text.substr(0, 150), denies_execution(*reply))};
+    if (reply->type == '-') {
+      Answer answer = fail(reply->text.substr(0, 150), denies_execution(*reply));
+      answer.is_turned_away = is_redirect(*reply);
+      return {answer};
+    }
     received_ = std::string(rest);
     const Call call = *std::exchange(call_, {});
     const ClientModel* model = programs_.setup.model;
@@ -156,6 +167,7 @@ class RedisDriver final : public Driver {
   TcpPoller poller_;
   const uint32_t machine_;
   const uint32_t own_node_;
+  const bool is_reader_;
   size_t turn_;
   uint32_t node_ = own_node_;
   TcpSocket socket_ = TcpSocket::kNone;

@@ -9,7 +9,6 @@
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
-#include "sim/programs/command_text.h"
 #include "sim/world/client_schedule.h"
 
 namespace tally::sim {
@@ -25,7 +24,7 @@ class TemplateWorkload final : public Workload {
       : templates_(std::move(templates)) {
     for (const RequestTemplate& one : templates_) {
       uint64_t count = 0;
-      fill_placeholders(one.text, names_, [&](const std::string& name) {
+      fill_placeholders(one.text, request_placeholders(), [&](const std::string& name) {
         count += name == "unique" ? 1U : 0U;
         return name;
       });
@@ -38,6 +37,7 @@ class TemplateWorkload final : public Workload {
     params_ = params.workload();
   }
   void draw_command(const OperationId& id, ClientOperation& operation) const override {
+    if (client_of_lane(id.lane) == params_.clients()) return choose_probe(operation);
     const auto lane_count = static_cast<uint64_t>(params_.pipeline());
     const uint64_t lane = client_of_lane(id.lane) * lane_count + (id.lane - 1) % kLanesPerClient;
     const uint64_t ordinal =
@@ -106,11 +106,10 @@ class TemplateWorkload final : public Workload {
       std::erase(unused_keys, key);
       return fmt::format("k{}", key);
     };
-    operation.set_request(fill_placeholders(chosen.text, names_, value_of).text);
+    operation.set_request(fill_placeholders(chosen.text, request_placeholders(), value_of).text);
     if (chosen.is_read) operation.set_get(true);
   }
 
-  const Placeholders names_ = {{"key", ""}, {"small", ""}, {"unique", ""}};
   const std::vector<RequestTemplate> templates_;
 
   uint64_t uniques_per_request_ = 1;
@@ -120,6 +119,11 @@ class TemplateWorkload final : public Workload {
 };
 
 }  // namespace
+
+const Placeholders& request_placeholders() {
+  static const Placeholders kNames = {{"key", ""}, {"small", ""}, {"unique", ""}};
+  return kNames;
+}
 
 CleanText final_request_from(const std::string& text, const std::string& key) {
   return fill_placeholders(

@@ -8,6 +8,7 @@
 
 #include "core/user_text.h"
 #include "sim/plan/subject.h"
+#include "sim/programs/command_text.h"
 
 namespace tally::sim {
 
@@ -18,6 +19,8 @@ struct RequestTemplate {
   bool is_sent_at_end = false;
 };
 
+// Only their names count.
+const Placeholders& request_placeholders();
 // Fills the placeholders as for a request at the end of a run, or says which is unknown.
 CleanText final_request_from(const std::string& text, const std::string& key);
 

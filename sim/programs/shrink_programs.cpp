@@ -115,6 +115,9 @@ void calm_down_test(RunSpec& spec) {
   calm.mutable_faults()->set_damage_majority(spec.params.faults().damage_majority());
   calm.mutable_workload()->set_pipeline(spec.params.workload().pipeline());
   if (spec.operations.empty()) *calm.mutable_workload() = spec.params.workload();
+  *calm.mutable_network() = spec.params.network();
+  *calm.mutable_tcp() = spec.params.tcp();
+  *calm.mutable_disk() = spec.params.disk();
   take_test_params(calm, spec.params);
   spec.healed.clear();
   for (int64_t id = 0; Fault & fault : spec.plan) fault.set_id(++id);
@@ -124,7 +127,10 @@ void calm_down_world(RunSpec& spec) {
   const Params calm = spec.subject.planner->calm();
   *spec.params.mutable_network() = calm.network();
   *spec.params.mutable_tcp() = calm.tcp();
+  // Without this, a bug of the first start could pass for the failure.
+  const bool is_written_back = spec.params.disk().written_back();
   *spec.params.mutable_disk() = calm.disk();
+  spec.params.mutable_disk()->set_written_back(is_written_back);
   *spec.params.mutable_clock() = calm.clock();
 }
 

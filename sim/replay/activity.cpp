@@ -10,20 +10,6 @@
 namespace tally::sim {
 namespace {
 
-std::string aligned_table(const std::vector<std::vector<std::string>>& rows) {
-  std::vector<std::string> lines(rows.size());
-  for (size_t column = 0; column < rows.front().size(); ++column) {
-    size_t width = 0;
-    for (const auto& row : rows) width = std::max(width, row[column].size());
-    for (size_t i = 0; i < rows.size(); ++i) {
-      add_to_list(lines[i], "  ", fmt::format("{:>{}}", rows[i][column], width));
-    }
-  }
-  std::string text;
-  for (const std::string& line : lines) text += line + "\n";
-  return text;
-}
-
 // Nodes with the same refusals share a line.
 std::string refused_calls_text(const std::vector<NodeActivity>& nodes) {
   std::vector<std::string> lists;
@@ -48,6 +34,20 @@ std::string refused_calls_text(const std::vector<NodeActivity>& nodes) {
 
 }  // namespace
 
+std::string aligned_table(const std::vector<std::vector<std::string>>& rows) {
+  std::vector<std::string> lines(rows.size());
+  for (size_t column = 0; column < rows.front().size(); ++column) {
+    size_t width = 0;
+    for (const auto& row : rows) width = std::max(width, row[column].size());
+    for (size_t i = 0; i < rows.size(); ++i) {
+      add_to_list(lines[i], "  ", fmt::format("{:>{}}", rows[i][column], width));
+    }
+  }
+  std::string text;
+  for (const std::string& line : lines) text += line + "\n";
+  return text;
+}
+
 std::string activity_text(const std::vector<NodeActivity>& nodes) {
   if (nodes.empty()) return {};
   std::vector<std::vector<std::string>> rows = {
@@ -64,6 +64,21 @@ std::string activity_text(const std::vector<NodeActivity>& nodes) {
     }
   }
   return aligned_table(rows) + refused_calls_text(nodes);
+}
+
+std::string isolated_nodes_text(const std::vector<NodeActivity>& nodes) {
+  std::string names;
+  const auto count = static_cast<int>(nodes.size());
+  const auto sends = [&](int from, int to) {
+    return nodes[static_cast<size_t>(from)].sent_bytes(to) > 0;
+  };
+  for (int node = 0; node < count && count > 1; ++node) {
+    bool talks = false;
+    for (int other = 0; other < count; ++other)
+      talks |= other != node && (sends(node, other) || sends(other, node));
+    if (!talks) add_to_list(names, ", ", fmt::format("n{}", node + 1));
+  }
+  return names;
 }
 
 Json activity_json(const std::vector<NodeActivity>& nodes) {

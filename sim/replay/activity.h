@@ -14,5 +14,10 @@ namespace tally::sim {
 std::string activity_text(const std::vector<NodeActivity>& nodes);
 // An array with an object for each node.
 Json activity_json(const std::vector<NodeActivity>& nodes);
+// Names the nodes that exchange nothing with any other, or returns "".
+std::string isolated_nodes_text(const std::vector<NodeActivity>& nodes);
+
+// REQUIRES: there are rows, and all are equally long.
+std::string aligned_table(const std::vector<std::vector<std::string>>& rows);
 
 }  // namespace tally::sim

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/text.h"
 #include "core/user_text.h"
@@ -22,6 +23,7 @@ constexpr std::string_view kDateWords =
 constexpr std::string_view kSourceEndings = " .c .cc .cpp .h .hpp .go .rs .java .py .erl ";
 constexpr std::string_view kDigitCharacters = "0123456789";
 constexpr Duration kBurstGap = ms(100);
+constexpr size_t kLineBytesMax = 300;
 
 bool is_among(std::string_view word, std::string_view list) {
   return list.find(fmt::format(" {} ", word)) != std::string_view::npos;
@@ -39,6 +41,36 @@ std::vector<std::string_view> words_of_line(std::string_view line) {
     if (std::ranges::any_of(word, is_letter)) words.push_back(word);
   }
   return words;
+}
+
+bool is_source_file(std::string_view word) {
+  return is_among(word.substr(std::min(word.size(), word.rfind('.'))), kSourceEndings);
+}
+
+// Returns "12" for a line with "src/db.c:12", and otherwise "".
+std::string_view source_line_in(std::string_view line) {
+  for (const std::string_view word : words_of_line(line)) {
+    const std::string_view rest(word.end(), line.end());
+    if (is_source_file(word) && rest.starts_with(':')) {
+      return rest.substr(0, rest.find_first_not_of(kDigitCharacters, 1)).substr(1);
+    }
+  }
+  return {};
+}
+
+std::string shape_of(std::string_view line, bool keeps_quoted) {
+  std::string shape;
+  for (std::string_view word : words_of_line(line)) {
+    // Often, only the source file tells two failed assertions apart.
+    if (is_source_file(word)) word.remove_prefix(word.rfind('/') + 1);
+    if (word.find_first_of(kDigitCharacters) != word.npos || word.find('/') != word.npos) continue;
+    const auto is_quote = [](char c) { return c == '\'' || c == '`'; };
+    if (!keeps_quoted && is_quote(word.front()) && is_quote(word.back())) continue;
+    if (is_among(word, kDateWords)) continue;
+    if (word.size() == 1 && word != "a") continue;  // such as the role of a node of Redis
+    shape.append(shape.empty() ? "" : " ").append(word);
+  }
+  return shape;
 }
 
 }  // namespace
@@ -64,35 +96,70 @@ bool is_error_line(std::string_view line) {
   return false;
 }
 
-std::string shape_of_line(std::string_view line) {
-  std::string shape;
-  for (std::string_view word : words_of_line(line)) {
-    // Often, only the source file tells two failed assertions apart.
-    if (is_among(word.substr(std::min(word.size(), word.rfind('.'))), kSourceEndings)) {
-      word.remove_prefix(word.rfind('/') + 1);
-    }
-    if (word.find_first_of(kDigitCharacters) != word.npos || word.find('/') != word.npos) continue;
-    const auto is_quote = [](char c) { return c == '\'' || c == '`'; };
-    if ((is_quote(word.front()) && is_quote(word.back())) || is_among(word, kDateWords)) continue;
-    if (word.size() == 1 && word != "a") continue;  // such as the role of a node of Redis
-    shape.append(shape.empty() ? "" : " ").append(word);
+std::string shape_of_line(std::string_view line) { return shape_of(line, /*keeps_quoted=*/false); }
+
+bool LogQuote::wants_more() const {
+  constexpr size_t kLineCountMax = 3;
+  const std::string& last = lines_.back();
+  const auto has = [&](const char* rule) { return last.find(rule) != std::string::npos; };
+  return lines_.size() < kLineCountMax &&
+         (last.ends_with(':') || has("===") || has("!!!") || has("***"));
+}
+
+void LogQuote::add(std::string_view line) {
+  // Python names the cause after the stack.
+  if (!lines_.empty() && lines_.front().starts_with("Traceback") && line.starts_with(' ')) return;
+  lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+}
+
+std::string LogQuote::text() const { return printable(fmt::to_string(fmt::join(lines_, " | "))); }
+
+std::string LogQuote::symptom() const {
+  // A later word may have been cut, at a place that depends on the numbers before it.
+  constexpr int kWordCountMax = 14;
+  std::string all;
+  for (const std::string& line : lines_) {
+    // After a heading, quotes are more likely to hold a condition than a name.
+    std::string shape = shape_of(line, /*keeps_quoted=*/&line != &lines_.front());
+    int count = 0;
+    const auto ends_last_word = [&](char c) { return c == ' ' && ++count == kWordCountMax; };
+    shape.erase(std::ranges::find_if(shape, ends_last_word), shape.end());
+    if (!shape.empty()) all.append(all.empty() ? "" : ": ").append(shape);
   }
-  return shape;
+  // Many a panic has no words of its own, such as that of Rust's unwrap().
+  for (size_t i = 0; i < lines_.size() && lines_.size() > 1; ++i) {
+    const std::string_view number = source_line_in(lines_[i]);
+    if (!number.empty()) return printable(fmt::format("{}: line {}", all, number));
+  }
+  return printable(all);
 }
 
 void ProgramLog::add(VirtualTime at, std::string_view line) {
   constexpr size_t kLineCount = 4;
-  constexpr size_t kLineBytesMax = 300;
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
-  const std::string& kept = last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
-  if (!is_error_line(line.substr(0, kLineBytesMax))) return;
-  const auto [found, is_new] = positions_.try_emplace(shape_of_line(kept), errors_.size());
-  if (is_new) errors_.push_back({kept, at});
-  Error& error = errors_[found->second];
-  error.was_survived |= at - error.first_at > kBurstGap;
+  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  if (is_last_open_ && at - errors_.back().first_at > kBurstGap) close_last_error();
+  if (is_last_open_) {
+    errors_.back().first.add(line);
+  } else if (is_error_line(line.substr(0, kLineBytesMax))) {
+    errors_.push_back({LogQuote(line), at});
+    is_last_open_ = true;
+  }
+  if (is_last_open_ && !errors_.back().first.wants_more()) close_last_error();
+}
+
+void ProgramLog::close_last_error() {
+  if (!std::exchange(is_last_open_, false)) return;
+  const auto [found, is_new] =
+      positions_.try_emplace(errors_.back().first.symptom(), errors_.size() - 1);
+  if (is_new) return;
+  Error& earlier = errors_[found->second];
+  earlier.was_survived |= errors_.back().first_at - earlier.first_at > kBurstGap;
+  errors_.pop_back();
 }
 
 void ProgramLog::note_restart() {
+  close_last_error();
   last_lines_.clear();
   for (Error& error : errors_) error.was_survived = true;
 }
@@ -111,22 +178,15 @@ const ProgramLog::Error* ProgramLog::first_error(VirtualTime since) const {
 
 std::string ProgramLog::last_words(VirtualTime since) const {
   if (const Error* error = first_error(since)) {
-    return ". Its first error: " + printable(error->first_line);
+    return ". Its first error: " + error->first.text();
   }
   if (last_lines_.empty()) return {};
   return printable(fmt::format(". Its last lines: {}", fmt::join(last_lines_, " | ")));
 }
 
 std::string ProgramLog::symptom(VirtualTime since) const {
-  // A later word may have been cut, at a place that depends on the numbers before it.
-  constexpr int kWordCountMax = 14;
   const Error* error = first_error(since);
-  if (error == nullptr) return {};
-  std::string shape = shape_of_line(error->first_line);
-  int count = 0;
-  const auto ends_last_word = [&](char c) { return c == ' ' && ++count == kWordCountMax; };
-  shape.erase(std::ranges::find_if(shape, ends_last_word), shape.end());
-  return printable(shape);
+  return error != nullptr ? error->first.symptom() : "";
 }
 
 }  // namespace tally::sim

@@ -21,6 +21,22 @@ inline bool is_error(const TraceLine& line) { return line.is_log() && is_error_l
 // names in single quotes. Stored scenarios contain shapes, so a change can make them fail.
 std::string shape_of_line(std::string_view line);
 
+// The lines with which a program says what is wrong. That is one, unless it only announces the
+// cause, as "panicked at main.rs:2:5:" and "=== ASSERTION FAILED ===" do.
+class LogQuote {
+ public:
+  explicit LogQuote(std::string_view line) { add(line); }
+  bool wants_more() const;
+  void add(std::string_view line);
+
+  std::string text() const;
+  // The shapes of the lines, cut short.
+  std::string symptom() const;
+
+ private:
+  std::vector<std::string> lines_;
+};
+
 // What a program has printed since it last ended by itself.
 class ProgramLog {
  public:
@@ -31,22 +47,24 @@ class ProgramLog {
   // The first error of a burst that lasts at least until `since`, or else the last lines, to be
   // appended to a sentence.
   std::string last_words(VirtualTime since) const;
-  // The shape of that first error, or "" if there is none.
+  // The symptom of that first error, or "" if there is none.
   std::string symptom(VirtualTime since) const;
 
  private:
-  // All lines of one shape.
+  // All errors with one symptom.
   struct Error {
-    std::string first_line;
+    LogQuote first;
     VirtualTime first_at;
     bool was_survived = false;
   };
 
+  void close_last_error();
   const Error* first_error(VirtualTime since) const;
 
   std::deque<std::string> last_lines_;
   std::vector<Error> errors_;                // oldest first
-  std::map<std::string, size_t> positions_;  // in errors_, by shape
+  std::map<std::string, size_t> positions_;  // in errors_, by symptom
+  bool is_last_open_ = false;  // the last error may get more lines, and is not in positions_
 };
 
 }  // namespace tally::sim

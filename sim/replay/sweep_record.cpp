@@ -7,6 +7,7 @@
 #include <charconv>
 
 #include "core/user_text.h"
+#include "sim/replay/work_table.h"
 
 namespace tally::sim {
 namespace {
@@ -56,6 +57,18 @@ void add_counts(const dom::element& summary, std::string_view field,
   for (const auto& [name, value] : object) {
     uint64_t count = 0;
     if (value.get(count) == simdjson::SUCCESS) counts[std::string(name)] += count;
+  }
+}
+
+void add_work_in(const dom::element& summary, Work& work) {
+  for (const WorkTable& table : kWorkTables) {
+    dom::object rows;
+    if (summary["work"][table.name].get(rows) != simdjson::SUCCESS) continue;
+    for (const auto& [name, row] : rows) {
+      Attempts& attempts = (work.*table.rows)[std::string(name)];
+      for (size_t i = 0; i < kAttemptFields.size(); ++i)
+        attempts.*kAttemptFields[i] += number_in(row, table.columns[i]);
+    }
   }
 }
 
@@ -120,6 +133,10 @@ std::string add_summary(const dom::element& line, std::string_view file, SweepRe
   add_counts(line, "coincided", record.coincided);
   add_counts(line, "excused", record.excused);
   add_counts(line, "remarks", record.remarks);
+  add_counts(line, "known", record.known);
+  add_work_in(line, record.work);
+  record.shortfalls.merge(names_in(line, "shortfalls"));
+  if (number_in(line, "seeds") == 0) record.shortfalls.emplace(kNoSeedFinished);
   for (const std::string& name : names_in(line, "never_seen")) record.seen.try_emplace(name, 0);
   record.required.merge(names_in(line, "required"));
   for (const dom::element& item : items_in(line, "properties")) {
@@ -148,8 +165,14 @@ std::string add_summary(const dom::element& line, std::string_view file, SweepRe
 
 }  // namespace
 
-uint64_t SweepRecord::verdict_count() const {
+uint64_t SweepRecord::known_count() const {
   uint64_t sum = 0;
+  for (const auto& [text, count] : known) sum += count;
+  return sum;
+}
+
+uint64_t SweepRecord::verdict_count() const {
+  uint64_t sum = known_count();
   for (const auto& [verdict, count] : verdicts) sum += count;
   return sum;
 }

@@ -60,6 +60,11 @@ struct SweepRecord {
   // The number of runs, and of those with each verdict.
   uint64_t seed_count = 0;
   std::map<Verdict, uint64_t> verdicts;
+  // The violations that each text of Subject::known_failures has set aside. They count nowhere
+  // else.
+  std::map<std::string, uint64_t> known;
+  Work work;
+  std::set<std::string> shortfalls;  // why parts that were read from files are no success
   uint64_t event_count = 0;
   uint64_t cpu_ns = 0;
   uint64_t wall_ns = 0;  // of the slowest part
@@ -79,9 +84,12 @@ struct SweepRecord {
   uint64_t count(Verdict verdict) const {
     return verdicts.contains(verdict) ? verdicts.at(verdict) : 0;
   }
-  // The sum of these counts. In a file, it may differ from `seed_count`.
+  uint64_t known_count() const;
+  // The sum of all these counts. In a file, it may differ from `seed_count`.
   uint64_t verdict_count() const;
 };
+
+inline constexpr std::string_view kNoSeedFinished = "no seed has finished";
 
 // The keys of the counts in the JSON of a summary.
 inline constexpr std::pair<RunResult::Verdict, std::string_view> kVerdictKeys[] = {

@@ -20,7 +20,8 @@ class SweepPage {
 
   std::string html() {
     const std::string title = fmt::format("A sweep of {}", counted(run_count_, "run"));
-    const bool is_ok = record_.count(RunResult::Verdict::kOk) == run_count_;
+    const bool is_ok = record_.shortfalls.empty() &&
+                       record_.count(RunResult::Verdict::kOk) + record_.known_count() == run_count_;
     page_ = page_head(title, "sweep.css");
     append(R"(<body class="{}"><header><span class="badge">{}</span><h1>{}</h1></header>)",
            record_.count(RunResult::Verdict::kViolation) > 0 ? "violation"
@@ -65,6 +66,7 @@ class SweepPage {
         {"unsupported", record_.count(RunResult::Verdict::kUnsupported),
          "the simulator has met a limit of its own"},
         {"vacuous", record_.count(RunResult::Verdict::kVacuous), "the run proves nothing"},
+        {"known", record_.known_count(), "the cluster file sets the failure aside"},
         {"ok", record_.count(RunResult::Verdict::kOk),
          "the cluster behaved correctly despite the faults"},
     };
@@ -80,6 +82,8 @@ class SweepPage {
              with_commas(verdict.count), verdict.name, verdict.meaning);
     }
     append("</ul>\n");
+    for (const std::string& shortfall : record_.shortfalls)
+      append("<p>{}</p>\n", escaped(shortfall));
   }
 
   void add_failures() {

@@ -18,7 +18,8 @@ struct ClientCall : Call {
   std::string request = {};  // as it was sent
   bool is_read = false;
   bool is_refused = false;            // by the state machine
-  std::optional<uint32_t> node = {};  // the number of the host, if the client stays with one
+  bool is_turned_away = false;        // `node` has replied, but has not executed it
+  std::optional<uint32_t> node = {};  // the number of the host, if it is known
   std::string error = {};             // why there is no result
 
   bool is_answered() const { return status == Status::kOk; }

@@ -34,6 +34,8 @@ void Cluster::check_if_vacuous(bool needs_answers) {
   if (oracles().violation() || result.verdict != RunResult::Verdict::kOk) return;
   uint64_t fired = 0;
   for (const uint64_t count : run_.faults.fired()) fired += count;
+  // What the nodes happen to use is up to them, so only a whole sweep must have hit that.
+  for (const auto& [kind, count] : run_.faults.unfelt()) fired += count;
   // One answer may belong to the simulator's own health check at the end of the run. So only a
   // second answer proves that a client got one.
   if (needs_answers && run_.clients.counts().ok + run_.clients.counts().rejected < 2) {

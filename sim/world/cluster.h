@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -63,6 +64,9 @@ class Cluster {
   virtual void on_breakdown(const std::string& /*why*/) {}
   // Judges the run after its last event, and adds the final state to the digest.
   virtual void finish(Digest& digest) = 0;
+  // May let the run go on after its verdict, and returns what to add to the violation's message.
+  // `step` handles one more event, or returns false if the run cannot go on.
+  virtual std::string follow_up(const std::function<bool()>& /*step*/) { return {}; }
   // Adds statistics to RunEnv::result, also after a failed CHECK.
   virtual void fill_counts() {}
   // Describes the message that an event kDeliver or kClientReceive carries.
@@ -97,6 +101,14 @@ class Cluster {
                           const std::vector<uint32_t>& peers, uint64_t step) = 0;
   // Called when any fault stops acting on a host.
   virtual void end_fault(const Fault& fault, Host& host) = 0;
+  // Returns a number that grows whenever the nodes use what this fault disturbs. Until then, it has
+  // no effect. Nullopt: it has one in any case. `links` is FaultRunner's table of those that it
+  // hits.
+  virtual std::optional<uint64_t> exposure_to(const Fault& /*fault*/,
+                                              const std::vector<uint32_t>& /*targets*/,
+                                              const std::vector<bool>& /*links*/) const {
+    return std::nullopt;
+  }
   // Returns false, with an excuse, if no correct system could survive damage to this disk.
   virtual bool may_damage(const Host& host) = 0;
   // `is_killed` is true if a fault has ended only the process.

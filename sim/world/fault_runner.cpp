@@ -121,9 +121,13 @@ void FaultRunner::begin(size_t position) {
   // Count the fault in the statistics. A fault like "fail the next sync" is counted later instead,
   // when the sync actually fails.
   if (is_only_crash) {
-    ++fired_[CRASH];
+    count_fired_as(CRASH, state.begun_at);
   } else if (!traits_of(fault.kind()).waits_for_call && fault.kind() != OLD_COPY) {
-    count_fired(position);
+    if (const auto now = env_.cluster.exposure_to(fault, state.targets, state.affected_links)) {
+      exposures_[position] = *now;
+    } else {
+      count_fired(position);
+    }
   }
   state.flap_cut = fault.kind() == FLAP;
   if (fault.has_period_ms()) {
@@ -142,16 +146,40 @@ void FaultRunner::begin(size_t position) {
 // records which other kinds of faults are active at the same time.
 void FaultRunner::count_fired(size_t position) {
   const FaultKind kind = env_.plan[position].kind();
-  ++fired_[static_cast<size_t>(kind)];
+  count_fired_as(kind, fault_states_[position].begun_at);
   for (size_t other = 0; other < fault_states_.size(); ++other) {
     const Fault& fault = env_.plan[other];
     // True if `fault` is active now. Faults without a duration, such as clock jumps, never count as
     // active, because they are over at once.
     const bool acts = fault_states_[other].begun && !fault_states_[other].ended && has_end(fault) &&
-                      (!traits_of(fault.kind()).waits_for_call || fault_states_[other].hit);
+                      (!traits_of(fault.kind()).waits_for_call || fault_states_[other].hit) &&
+                      !exposures_.contains(other);
     // Damage that was declined is only a crash.
     const bool has_fired = fired_[static_cast<size_t>(fault.kind())] > 0;
     if (acts && has_fired && other != position) coincided_.insert(std::minmax(kind, fault.kind()));
+  }
+}
+
+void FaultRunner::count_fired_as(FaultKind kind, VirtualTime begun_at) {
+  ++fired_[static_cast<size_t>(kind)];
+  VirtualTime& first = first_fired_at_.try_emplace(kind, begun_at).first->second;
+  first = std::min(first, begun_at);
+}
+
+void FaultRunner::count_felt_faults() {
+  for (auto one = exposures_.begin(); one != exposures_.end();) {
+    const auto [position, before] = *one;
+    const Fault& fault = env_.plan[position];
+    const FaultState& state = fault_states_[position];
+    const bool is_felt =
+        env_.cluster.exposure_to(fault, state.targets, state.affected_links) != before;
+    one = is_felt || state.ended ? exposures_.erase(one) : std::next(one);
+    if (is_felt) {
+      count_fired(position);
+    } else if (state.ended) {
+      ++no_effect_count_;
+      ++unfelt_[fault.kind()];
+    }
   }
 }
 
@@ -206,6 +234,7 @@ void FaultRunner::stop() {
     }
     state.ended = true;
   }
+  count_felt_faults();
   for (const auto& host : env_.hosts) set_disk_faults(*host);
 }
 

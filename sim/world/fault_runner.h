@@ -7,6 +7,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -67,6 +68,7 @@ class FaultRunner {
   void after_event() {
     if (condition_waiter_count_ > 0) check_conditions();
     if (!due_faults_.empty()) schedule_due_faults();
+    if (!exposures_.empty()) count_felt_faults();
     if (env_.network.has_affected_messages()) trace_affected_messages();
   }
   // Ends all faults, and prevents further ones until the end of the run. Hosts that are down or
@@ -89,6 +91,10 @@ class FaultRunner {
 
   // For each FaultKind, the number of faults of this kind that had an effect.
   const std::vector<uint64_t>& fired() const { return fired_; }
+  // The faults that have ended before the nodes used what they disturb.
+  const std::map<FaultKind, uint64_t>& unfelt() const { return unfelt_; }
+  // For each kind, when the first fault began that has had an effect.
+  const std::map<FaultKind, VirtualTime>& first_fired_at() const { return first_fired_at_; }
   // The pairs of fault kinds that have acted at the same time. They show which combinations of
   // faults were tested. In each pair, the kind with the lower number comes first.
   const std::set<std::pair<FaultKind, FaultKind>>& coincided() const { return coincided_; }
@@ -167,6 +173,8 @@ class FaultRunner {
   bool damage(const Fault& fault, Host& host);
   void trace_undone_names(const Host& host);
   void count_fired(size_t position);
+  void count_fired_as(FaultKind kind, VirtualTime begun_at);
+  void count_felt_faults();
   bool acts_on(size_t position, uint32_t number) const;
   bool keeps_host_down(size_t position, uint32_t number) const;
   void release_host(const Fault& fault, Host& host);
@@ -190,6 +198,10 @@ class FaultRunner {
   // How many times damage_disk() has really changed a disk.
   uint64_t damage_count_ = 0;
   std::vector<uint64_t> fired_;
+  std::map<FaultKind, VirtualTime> first_fired_at_;
+  // For the active faults that have had no effect yet: Cluster::exposure_to() when they began.
+  std::map<size_t, uint64_t> exposures_;
+  std::map<FaultKind, uint64_t> unfelt_;
   std::set<std::pair<FaultKind, FaultKind>> coincided_;
 };
 

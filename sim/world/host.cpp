@@ -20,7 +20,10 @@ Host::Host(const HostEnv& env, uint32_t number)
   };
   clock_offset_ = us(draw_up_to(1, clock.offset_ms_max() * 1000));
   clock_rate_ = kMillion - clock.rate_ppm_max() + draw_up_to(2, 2 * clock.rate_ppm_max());
-  const auto& disk = env_.params.disk();
+  set_disk_latency(env_.params.disk());
+}
+
+void Host::set_disk_latency(const Params::Disk& disk) {
   disk_.set_latency({.write_min = us(disk.write_us_min()),
                      .write_max = us(disk.write_us_max()),
                      .sync_min = us(disk.sync_us_min()),

@@ -109,6 +109,7 @@ class Host : public tally::Clock, private SimDiskHost {
     disk_.set_capacity(faults.capacity);
     disk_.set_copy_on_write(faults.is_copy_on_write);
   }
+  void set_disk_latency(const Params::Disk& disk);
   // From now on, the disk has room, no queue, and no call that takes longer than `call_max`, and
   // the node handles each input at once.
   void make_ordinary(Duration call_max);

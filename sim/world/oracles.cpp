@@ -10,15 +10,23 @@ std::string fingerprint(const Violation& violation) {
   return printable(std::string(name_of(violation.oracle)) + ": " + violation.clause);
 }
 
+const std::string* known_as(const std::vector<std::string>& texts, const Violation& violation) {
+  for (const std::string& text : texts) {
+    if (fingerprint(violation).find(text) != std::string::npos) return &text;
+  }
+  return nullptr;
+}
+
 void Oracles::violate(Oracle oracle, std::string_view clause, std::string message,
                       std::vector<size_t> operations, std::vector<InvolvedRequest> requests,
                       LogIndex entry) {
-  if (violation_) return;
+  if (has_new_violation()) return;
   // Many messages end with the output of a program.
   if (message.ends_with('\n')) message.pop_back();
-  violation_ = Violation{oracle, std::string(clause),   printable(message),
-                         event_, std::move(operations), std::move(requests),
-                         entry};
+  Violation found{oracle, std::string(clause),   printable(message),
+                  event_, std::move(operations), std::move(requests),
+                  entry};
+  if (!violation_ || known_as(known_, found) == nullptr) violation_ = std::move(found);
 }
 
 void Oracles::give_up(std::string_view reason) {

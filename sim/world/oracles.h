@@ -55,6 +55,8 @@ struct Violation {
 // Returns a label such as "election safety: two leaders in one term". Violations with equal labels
 // count as the same failure.
 std::string fingerprint(const Violation& violation);
+// Returns the first of `texts` that the fingerprint contains, or null.
+const std::string* known_as(const std::vector<std::string>& texts, const Violation& violation);
 
 // Counts the membership changes of a run by their outcome: committed, rolled back or abandoned.
 struct MemberChanges {
@@ -82,8 +84,11 @@ class Oracles {
 
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
-  // Reports that a rule was broken. Only the first report of a run is kept. Marked `cold` because
-  // it is rarely called.
+  // True if there is a violation that is not known (see Subject::known_failures).
+  bool has_new_violation() const { return violation_ && known_as(known_, *violation_) == nullptr; }
+  void set_known_failures(std::vector<std::string> texts) { known_ = std::move(texts); }
+  // Reports that a rule was broken. Only the first report of a run is kept, but a known one gives
+  // way to one that is new.
   [[gnu::cold]] void violate(Oracle oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
@@ -116,6 +121,7 @@ class Oracles {
 
  private:
   std::optional<Violation> violation_;
+  std::vector<std::string> known_;
   std::optional<std::string> limit_;
   ExcuseCounts excuses_;
   std::function<void(const std::string&)> excuse_reader_;

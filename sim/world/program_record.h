@@ -30,4 +30,13 @@ struct ProgramRecord {
   std::vector<Traffic> traffic;  // oldest first
 };
 
+// A request of a client, by which stories find its lines.
+struct RequestRecord {
+  uint32_t client = 0;
+  int64_t invoke_ns = 0;
+  std::optional<int64_t> return_ns = {};
+  std::string key = {};
+  bool is_unanswered_write = false;
+};
+
 }  // namespace tally::sim

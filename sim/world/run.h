@@ -21,6 +21,7 @@
 #include "sim/world/oracles.h"
 #include "sim/world/program_record.h"
 #include "sim/world/sim_disk.h"
+#include "sim/world/work.h"
 
 namespace tally::sim {
 
@@ -67,6 +68,8 @@ struct RunSpec {
   // If true, everything that happens at random is recorded in RunResult::record, so that another
   // run can repeat it.
   bool record = false;
+  // If true, programs that have failed liveness run on, and the message says if they recover.
+  bool waits_for_recovery = true;
   // This function receives each line of the trace, a readable description of the run. Null if no
   // trace is wanted.
   TraceReader trace = nullptr;
@@ -144,9 +147,11 @@ struct RunResult {
   // One item per node of a cluster file. The records are empty unless the run is traced.
   std::vector<NodeActivity> activity;
   std::vector<ProgramRecord> programs;
+  std::vector<RequestRecord> requests;
+  Work work;
   // The assertions of these programs.
   std::vector<Property> properties;
-  // The requests of their clients and the answers, as lines of JSON in Jepsen's format.
+  // The history of their clients as `check` reads it. Empty if `history` serves instead.
   std::string jepsen_history;
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;

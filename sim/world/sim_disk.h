@@ -224,6 +224,7 @@ class SimDisk final : public Disk {
   // If true, a full disk also fails the creation of a file, and stops an overwrite after the
   // sectors for whose copies it has room.
   void set_copy_on_write(bool enabled) { is_copy_on_write_ = enabled; }
+  bool is_copy_on_write() const { return is_copy_on_write_; }
   // Switches simulated failures of disk calls on (true) or off (false). While they are on, the disk
   // asks SimDiskHost::disk_fault() whether a call should fail.
   void set_faults_enabled(bool enabled) { faults_enabled_ = enabled; }

@@ -113,6 +113,7 @@ class SimNetwork {
   // Replaces the seed from which the random delays and losses are computed. The simulator does this
   // in the middle of a run, to see how else the run could have continued (see RunSpec::redraw).
   void set_seed(uint64_t seed) { seed_ = seed; }
+  void set_params(const Params::Network& params) { params_ = params; }
 
   // Makes the network lose, delay, duplicate or corrupt the messages listed in `noise`, in addition
   // to any random faults.

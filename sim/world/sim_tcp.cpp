@@ -38,6 +38,11 @@ void SimTcp::set_seed(uint64_t seed) {
   udp_->set_seed(seed);
 }
 
+void SimTcp::set_noise(const Params& params) {
+  params_.set_split_percent(params.tcp().split_percent());
+  udp_->set_duplicate_ppm(params.network().duplicate_ppm());
+}
+
 // ---- For programs
 
 SimTcp::Opened SimTcp::open_socket(uint32_t machine, End::State state) {

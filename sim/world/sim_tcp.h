@@ -109,6 +109,8 @@ class SimTcp {
   ~SimTcp();
   // For new connections, and for datagrams.
   void set_seed(uint64_t seed);
+  // Takes how often bytes are split and datagrams are copied.
+  void set_noise(const Params& params);
 
   // ---- For programs. Every socket counts as a descriptor of its machine until close().
 
@@ -296,7 +298,7 @@ class SimTcp {
   void notify(TcpSocket socket);
 
   uint64_t seed_;
-  const Params::Tcp params_;
+  Params::Tcp params_;
   const uint32_t host_count_;
   EventQueue& queue_;
   SimNetwork& network_;

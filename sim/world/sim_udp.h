@@ -49,6 +49,7 @@ class SimUdp {
   void heal() { duplicate_ppm_ = 0; }
 
   void set_seed(uint64_t seed) { seed_ = seed; }
+  void set_duplicate_ppm(int64_t ppm) { duplicate_ppm_ = ppm; }
 
  private:
   static constexpr uint64_t kFirstEvent = uint64_t{1} << 63;

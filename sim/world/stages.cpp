@@ -17,9 +17,20 @@ bool has_same_boot(const RunSpec& a, const RunSpec& b) {
     if (!has_stages(spec->params) || spec->redraw || std::ranges::any_of(spec->plan, is_early))
       return false;
   }
-  Params params = a.params;
-  take_test_params(b.params, params);
-  return is_same(params, b.params) && std::ranges::equal(a.noise, b.noise, is_same);
+  const auto boot_params = [](Params params) {
+    take_test_params({}, params);
+    return params;
+  };
+  return is_same(boot_params(a.params), boot_params(b.params)) &&
+         std::ranges::equal(a.noise, b.noise, is_same);
+}
+
+Params params_of_every_stage(const RunSpec& spec) {
+  Params params;
+  take_test_params(spec.params, params);
+  params.clear_duration_ms();
+  params.clear_event_count_max();
+  return params;
 }
 
 // Returns the earliest time of any item behind the common beginning of two lists.
@@ -42,13 +53,17 @@ void take_test_params(const Params& from, Params& to) {
   *to.mutable_faults() = from.faults();
   *to.mutable_workload() = from.workload();
   to.mutable_workload()->set_clients(client_count);
+  *to.mutable_network() = from.network();
+  to.mutable_tcp()->set_split_percent(from.tcp().split_percent());
+  const bool is_harsh = to.disk().harsh();
+  *to.mutable_disk() = from.disk();
+  to.mutable_disk()->set_harsh(is_harsh);
 }
 
 std::optional<uint64_t> last_common_stage(const RunSpec& a, const RunSpec& b) {
   if (!has_same_boot(a, b)) return std::nullopt;
   if (a.seed != b.seed || a.operations.empty() != b.operations.empty() ||
-      !is_same(a.params.workload(), b.params.workload()) ||
-      !is_same(a.params.faults(), b.params.faults())) {
+      !is_same(params_of_every_stage(a), params_of_every_stage(b))) {
     return 0;
   }
   int64_t end_ms = std::min({a.params.duration_ms() - 1, b.params.duration_ms() - 1,

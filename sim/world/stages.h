@@ -1,6 +1,7 @@
 // Runs with Params.boot_seed can share their beginnings.
 //
-// Such a run has a boot, which does not depend on its seed, its faults or its operations. Then
+// Such a run has a boot, which does not depend on its seed, its faults or its operations, and has a
+// calm network and calm disks. Then
 // comes the test, in stages of equal length. Each stage takes only its own faults and operations
 // from the plan. So a run that is paused before a stage can go on as any other run that agrees up
 // to there, and nothing tells it from that run.

@@ -20,6 +20,7 @@ std::string to_string(Who who) {
     case Who::kPhase: return "phase";
     case Who::kExcuse: return "excuse";
     case Who::kWorld: return "world";
+    case Who::kCheck: return "check";
   }
   return {};
 }

@@ -18,7 +18,7 @@ namespace tally::sim {
 
 // Whom a line is about.
 struct Who {
-  enum Kind : uint8_t { kNobody, kNode, kClient, kFault, kPhase, kExcuse, kWorld };
+  enum Kind : uint8_t { kNobody, kNode, kClient, kFault, kPhase, kExcuse, kWorld, kCheck };
 
   static Who node(uint64_t id) { return {kNode, id}; }
   static Who client(uint64_t number) { return {kClient, number}; }

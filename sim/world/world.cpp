@@ -57,6 +57,7 @@ World::World(const RunSpec& spec)
                .narrator = narrator_,
                .story = story_.get()}) {
   network_.force_noise(spec.noise);
+
   if (narrator_.is_enabled()) {
     oracles_.set_excuse_reader([this](const std::string& text) {
       narrator_.write_line({queue_.now(), {Who::kExcuse}, text});
@@ -73,7 +74,23 @@ RunResult World::run() {
   run_to_stage(UINT64_MAX);
   running_event_ = 0;
   cluster_->finish(digest_);
-  return result();
+  complete_result();
+  const bool goes_on =
+      spec_.waits_for_recovery && result_.violation && oracles_.has_new_violation();
+  return goes_on ? result_with_follow_up() : std::move(result_);
+}
+
+// Nothing that happens now changes the verdict, the counts or the digest.
+RunResult World::result_with_follow_up() {
+  RunResult ended = result_;
+  const uint64_t last_event = event_count_ + static_cast<uint64_t>(spec_.params.event_count_max());
+  spec_.trail = nullptr;
+  ended.violation->message += cluster_->follow_up([&] {
+    if (queue_.empty() || event_count_ >= last_event || oracles_.limit()) return false;
+    dispatch(queue_.pop());
+    return true;
+  });
+  return ended;
 }
 
 bool World::run_to_stage(uint64_t stage) {
@@ -99,6 +116,7 @@ void World::switch_to(const RunSpec& spec) {
   spec_.plan = spec.plan;
   spec_.operations = spec.operations;
   spec_.record = spec.record;
+  spec_.waits_for_recovery = spec.waits_for_recovery;
   faults_.on_new_plan();
   clients_.give(spec_.operations);
 }
@@ -245,7 +263,7 @@ void World::fold(const Event& event) {
   }
 }
 
-RunResult World::result() {
+void World::complete_result() {
   digest_.end_event(event_count_ + 1);
   result_.digest = digest_.value();
   result_.checkpoints = digest_.checkpoints();
@@ -259,7 +277,6 @@ RunResult World::result() {
     result_.disk_losses.names_lost += losses.names_lost;
   }
   give_verdict(oracles_.violation());
-  return std::move(result_);
 }
 
 // Copies the statistics of the run to the result, such as the number of events. If RunSpec::record

@@ -69,7 +69,8 @@ class World {
   void dispatch_to_host(const Event& event);
   void on_segment(const Event& event);
   void fold(const Event& event);
-  RunResult result();
+  void complete_result();
+  RunResult result_with_follow_up();
   void fill_counts();
   void give_verdict(const std::optional<Violation>& violation);
   bool is_over() const { return cluster_->is_over() || oracles_.violation() || oracles_.limit(); }

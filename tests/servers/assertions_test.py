@@ -54,7 +54,8 @@ class AssertionsTest(ClusterTest):
         for way in "library", "file":
             with self.subTest(way):
                 cluster = self.cluster(FORGETFUL, way, SOON + "survives: [CRASH, PAUSE]")
-                story = self.shrunken_loss(cluster, "1..6", "1m",
+                # Only a boot that does not end with its files written back can show this.
+                story = self.shrunken_loss(cluster, "1..32", "1m",
                                            "assertion: the disk: keeps its data")
                 self.assertEqual(story.count("fault {"), 1)
                 self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),

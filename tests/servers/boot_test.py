@@ -38,6 +38,7 @@ def in_child(work):
 PITFALLS = {
     "memory that children do not get": """
 kept, wiped = (mmap.mmap(-1, 4096, mmap.MAP_PRIVATE) for _ in range(2))
+libc.signal(11, libc._exit)  # a crash would end the run
 kept.madvise(mmap.MADV_DONTFORK), wiped.madvise(18), bump(kept), bump(wiped)
 tick = lambda: (bump(kept), bump(wiped), in_child(lambda: wiped[0]), in_child(lambda: kept[0]))
 """,
@@ -129,7 +130,8 @@ class BootTest(ClusterTest):
         grow = "import time\nkept = [b'a' * (40 << 20)]\n"
         grow += "tick = lambda: kept.append(b'b' * (4 << 20))"
         cluster = self.python_server(grow + LOOP, "memory_mb: 64 may_exit: true")
-        self.assertEqual(list(self.check_sharing(cluster, range(1, 4))["remarks"]), [UNJUDGED])
+        self.assertEqual(list(self.check_sharing(cluster, range(1, 4))["remarks"]),
+                         ["a server ends as may_exit allows, and is started again", UNJUDGED])
 
     def test_without_copies_every_run_boots_and_a_line_says_so(self):
         cluster = self.write("cluster.txtpb", REDIS)

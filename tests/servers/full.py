@@ -24,7 +24,7 @@ class FullTest(ClusterTest):
         self.addCleanup(load.kill)
         summary = self.check_sharing(EXAMPLES / f"{name}.txtpb", range(1, 51), programs=self.folder,
                                      copy=self.folder / f"elsewhere/{name}.txtpb", env={}, **user)
-        self.assertNotRegex(str(summary["remarks"]), "boots anew|copy of its boot")
+        self.assertNotRegex(str(summary["remarks"]), "boots anew")
         self.assertEqual(summary["unsupported"], 0)
         return summary
 
@@ -86,9 +86,10 @@ class FullTest(ClusterTest):
         self.assertEqual(count, 2)
         file.write_text(text)
         summary = self.results("sweep", "--cluster", file, "--seeds", "1..300")[-1]
-        for what in ("a node is upgraded", "a server stops after damage, and gets a new disk",
-                     "the action add succeeds", "the action remove succeeds"):
+        for what in "a node is upgraded", "a server stops after damage, and gets a new disk":
             self.assertIn(what, summary["remarks"])
+        for action in "add", "remove":
+            self.assertGreater(summary["work"]["actions"][action]["succeeded"], 0)
 
     def test_a_bank_without_transactions_is_caught_and_shrunk(self):
         story = self.shrunken_loss(EXAMPLES / "postgresql/broken-bank.txtpb", "1..8", "5m",
@@ -111,6 +112,13 @@ class FullTest(ClusterTest):
                     self.skipTest(f"{program} comes from conda-forge")
                 self.assertIn(words, self.sim("run", "--scenario", EXAMPLES / f"{name}.txtpb",
                                               "--trace", "text"))
+
+    @unittest.skipUnless(shutil.which("consul"), "consul comes from conda-forge")
+    def test_a_sweep_of_consul_goes_on_past_its_empty_node_id(self):
+        text = (EXAMPLES / "consul/cluster.txtpb").read_text() + 'known: "Failed to setup node ID"'
+        summary = self.results("sweep", "--cluster", self.write("known.txtpb", text),
+                               "--seeds", "1..50", "--set", "disk.written_back=false")[-1]
+        self.assertGreater(summary["known"]["Failed to setup node ID"], 0)
 
     @unittest.skipUnless(shutil.which("weed"), "weed comes from conda-forge")
     def test_seaweedfs_works_only_with_different_ports(self):

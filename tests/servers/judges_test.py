@@ -178,7 +178,8 @@ for event in map(json.loads, sys.stdin):
 
     def test_what_is_not_judged_is_said(self):
         self.outcome(REDIS + 'request { text: "gett {key}" } request { text: "ping" }')
-        self.assertRegex(str(self.result["remarks"]), "no request 'gett'.*no answer is judged")
+        self.assertIn("no answer is judged", str(self.result["remarks"]))
+        self.assertEqual(self.result["work"]["requests"]["gett"]["answered"], 0)
         file = self.write("c.txtpb", REDIS + 'model: "log" admits: "an item is lsot"')
         self.assertIn("no built-in rule", self.sim("run", "--cluster", file, codes=(0, 1)))
 

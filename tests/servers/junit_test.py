@@ -30,10 +30,12 @@ class JunitTest(ClusterTest):
         root = ElementTree.parse(self.folder / "junit.xml").getroot()
         cases = {case.attrib["name"]: case[0] for case in root.iter("testcase")}
         tags = [child.tag for child in cases.values()]
-        for totals in root, root[0]:
-            self.assertEqual(
-                [int(totals.attrib[name]) for name in ("tests", "failures", "errors", "skipped")],
-                [len(tags), *map(tags.count, ("failure", "error", "skipped"))])
+        counts = {"tests": len(tags), "failures": tags.count("failure"),
+                  "errors": tags.count("error")}
+        skipped = {"skipped": tags.count("skipped")}
+        for totals, wanted in (root, counts), (root[0], counts | skipped):
+            self.assertEqual({name: int(value) for name, value in totals.items()
+                              if name not in ("name", "time")}, wanted)
         self.assertEqual("failure" in tags or "error" in tags, code != 0)
         return cases
 

@@ -161,9 +161,8 @@ class LifeTest(ClusterTest):
         self.assertIn("the action look: on n2", trace)
         self.assertIn("needs one of these in `action`: 'compact', 'look'",
                       self.trace(cluster("true"), fault("ACTION", more='action: "lock"'), 2))
-        summary = self.sweep(cluster("touch tidy"), "1..20", 0)
-        self.assertIn("the action compact succeeds", summary)
-        self.assertIn("the action look fails", summary)
+        summary = self.sweep(cluster("touch tidy"), "1..20", 4)
+        self.assertRegex(summary, r"compact +[1-9]\d* +0 +\d+\n +look +0 +[1-9]")
         self.sweep(cluster("touch broken"), "1..20", 1)
         self.sim("shrink", min(self.folder.glob("found/*.capsule")), "--out", "story.txtpb")
         story = (self.folder / "story.txtpb").read_text()
@@ -259,7 +258,7 @@ class LifeTest(ClusterTest):
             fault("ACTION", 100, 'action: "dump"')
         trace = self.trace(cluster, plan, 1)
         self.assertIn("exits with the code 2", trace)
-        self.assertIn("the action dump fails", trace)
+        self.assertIn("the action dump exits with the code 1", trace)
 
     def test_sigterm_reaches_what_a_server_leaves_behind(self):
         cluster = nodes(1, 'trap "exit 0" TERM; sleep 999 & echo up; wait', 'ready_when: "up"')

@@ -40,7 +40,7 @@ def learn(lines):
     if new:
         try:
             with open("writes", "a", encoding="ascii") as file:
-                file.write("\n" + "\n".join(sorted(new)))
+                file.write("\n" + "\n".join(sorted(new)) + "\n")  # a power loss may add zeros
                 file.flush()
                 os.fsync(file.fileno())
         except OSError:

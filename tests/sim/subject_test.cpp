@@ -191,6 +191,33 @@ RunResult confirmed_by(const std::vector<RunResult>& endings, const std::string&
                               });
 }
 
+TEST(Subject, AFailureOnACopyOfTheBootIsNeverTakenBack) {
+  const RunResult result = tools::run_confirmed(
+      drawn_for(some_programs(), 1, {}), [](const RunSpec&) { return ending_with("ok", 2); },
+      [](const RunSpec&) { return ending_with("violation", 1); });
+  EXPECT_EQ(result.verdict, RunResult::Verdict::kUnsupported);
+}
+
+TEST(Subject, ASweepRepeatsOnlyTheFirstFailuresOfAKindAndNoKnownOne) {
+  const auto repeat_count = [](const std::string& known) {
+    RunSpec spec = drawn_for(some_programs(), 1, {"disk.harsh=false"});
+    spec.subject.known_failures = {known};
+    int count = 0;
+    const auto first = [](const RunSpec&) { return ending_with("violation", 1); };
+    const auto again = [&](const RunSpec& one) {
+      ++count;
+      return first(one);
+    };
+    tools::RepeatCounts repeated;
+    for (int run = 0; run < 9; ++run) {
+      EXPECT_TRUE(tools::run_confirmed(spec, again, first, &repeated).violation);
+    }
+    return count;
+  };
+  EXPECT_EQ(repeat_count("another failure"), 3);
+  EXPECT_EQ(repeat_count(fingerprint(ending_with("violation", 1))), 0);
+}
+
 TEST(Subject, AFailureOfProgramsMustRepeat) {
   const RunResult failed = ending_with("violation", 1);
   EXPECT_EQ(confirmed_by({failed, failed}, "false").verdict, RunResult::Verdict::kViolation);

@@ -1,0 +1,91 @@
+#include "sim/programs/duties.h"
+
+#include <map>
+#include <set>
+#include <utility>
+
+namespace tally::sim {
+namespace {
+
+bool is_of_last_client(const Programs& programs, const ClientCall& call) {
+  return std::cmp_equal(call.client, programs.env.params.workload().clients());
+}
+
+bool is_calm(const Programs& programs, const ClientCall& call) {
+  return !programs.follows_fault(programs.end_of(call));
+}
+
+// Returns true if nodes have answered side by side: two before the first fault, or one before and
+// after another, more quickly than leaders can change.
+bool do_followers_serve(const Programs& programs) {
+  std::map<uint32_t, VirtualTime> answered_at;
+  std::optional<uint32_t> last;
+  for (const ClientCall& call : programs.history) {
+    if (!call.is_answered() || !call.node) continue;
+    const VirtualTime at = programs.end_of(call);
+    const auto earlier = answered_at.find(*call.node);
+    const bool is_back =
+        earlier != answered_at.end() && at - earlier->second < programs.setup.election_timeout;
+    if (last && last != call.node && (is_back || is_calm(programs, call))) return true;
+    answered_at[*call.node] = at;
+    last = call.node;
+  }
+  return false;
+}
+
+std::vector<Duty> duties_of_kinds(const Programs& programs) {
+  std::set<std::string> answered;
+  std::set<std::string> exempt;
+  for (const ClientCall& call : programs.history) {
+    const std::string kind = programs.setup.kind_of(call.request);
+    if (call.is_answered()) answered.insert(kind);
+    if (call.is_answered() ? is_of_last_client(programs, call) : is_calm(programs, call))
+      exempt.insert(kind);
+  }
+  std::vector<Duty> duties;
+  for (const std::string& kind : answered) {
+    if (!exempt.contains(kind)) duties.push_back({{kind}, std::nullopt});
+  }
+  return duties;
+}
+
+std::optional<Duty> duty_of_node(const Programs& programs, size_t reader, bool may_turn_away) {
+  const uint32_t number = programs.setup.data_nodes[reader];
+  std::set<std::string> answered;
+  std::set<std::string> replied_to;
+  for (const ClientCall& call : programs.history) {
+    if (call.node != number) continue;
+    const bool has_reply = call.is_answered() || call.is_turned_away;
+    if (call.is_answered() && is_of_last_client(programs, call)) return std::nullopt;
+    if (!has_reply && is_calm(programs, call)) return std::nullopt;
+    may_turn_away |= call.is_turned_away && is_calm(programs, call);
+    if (has_reply) replied_to.insert(programs.setup.kind_of(call.request));
+    if (call.is_answered()) answered.insert(programs.setup.kind_of(call.request));
+  }
+  if (replied_to.empty() || programs.setup.nodes[number].probe) return std::nullopt;
+  may_turn_away |= answered.empty();
+  const std::set<std::string>& kinds = may_turn_away ? replied_to : answered;
+  return Duty{{kinds.begin(), kinds.end()}, reader, may_turn_away};
+}
+
+}  // namespace
+
+std::vector<Duty> open_duties(const Programs& programs) {
+  if (!programs.follows_fault(programs.now())) return {};
+  const ClusterSetup& setup = programs.setup;
+  std::vector<Duty> duties = duties_of_kinds(programs);
+  // An action may have removed a member, and only a probe tells when a damaged one needs a new
+  // disk.
+  if (!setup.can_choose_node() ||
+      programs.follows_fault(programs.now(), {ACTION, BIT_ROT, CUT_FILE, WIPE})) {
+    return duties;
+  }
+  // The built-in client can tell a refusal of a working node from others.
+  const bool may_turn_away = setup.clients.empty() || !do_followers_serve(programs);
+  for (size_t reader = 0; reader < setup.data_nodes.size(); ++reader) {
+    if (auto duty = duty_of_node(programs, reader, may_turn_away)) duties.push_back(*duty);
+  }
+  return duties;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,77 @@
+#include "sim/programs/failure_watch.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/text.h"
+#include "sim/plan/failure_id.h"
+
+namespace tally::sim {
+namespace {
+
+constexpr Duration kMoment = ms(100);
+constexpr int kSigtrap = 5;
+constexpr int kSigabrt = 6;
+
+std::string both(const std::string& first, const std::string& second) {
+  return second.empty() ? first : with_symptom(first, second);
+}
+
+}  // namespace
+
+void FailureWatch::on_line(std::string_view line) {
+  const size_t summary = line.find("SUMMARY: ");
+  if (summary != std::string_view::npos &&
+      line.substr(summary + 9, 28).find("Sanitizer: ") != std::string_view::npos) {
+    programs_.oracles.violate(
+        Oracle::kProcess, "a sanitizer reports an error",
+        fmt::format("{} prints {}", to_string(programs_.who(program_.number())),
+                    printable(line.substr(summary, 300))));
+  }
+  const auto is_in_line = [&](const std::string& text) { return line.find(text) != line.npos; };
+  const std::vector<std::string>& texts = program_.launch().fails_when;
+  if (quote_) {
+    if (quote_->wants_more() && !trimmed(line).empty()) quote_->add(line);
+  } else if (const auto text = std::ranges::find_if(texts, is_in_line); text != texts.end()) {
+    quote_.emplace(line);
+    matched_ = printable(*text);
+    seen_at_ = seen_at_.value_or(programs_.now());
+  }
+}
+
+bool FailureWatch::take(const Crash& crash, bool may_abort) {
+  if (crash.is_of_command || crash.signal == kSigtrap || (crash.signal == kSigabrt && may_abort))
+    return false;
+  if (crash_) return true;
+  crash_ = crash;
+  crashed_at_ = programs_.now();
+  seen_at_ = seen_at_.value_or(crashed_at_);
+  return true;
+}
+
+std::optional<Duration> FailureWatch::time_left() const {
+  return seen_at_ ? std::optional(*seen_at_ + kMoment - programs_.now()) : std::nullopt;
+}
+
+void FailureWatch::report() {
+  const std::string name = to_string(programs_.who(program_.number()));
+  if (quote_) {
+    const std::string words = quote_->symptom();
+    const std::string symptom = words.find(matched_) != words.npos ? words : both(matched_, words);
+    programs_.oracles.violate(
+        Oracle::kProcess, with_symptom("a server prints a failure", symptom),
+        fmt::format("{} prints a text of fails_when: {}", name, quote_->text()));
+  } else if (crash_) {
+    const ProgramLog& log = program_.log();
+    const std::string error = log.symptom(crashed_at_ - kMoment);
+    programs_.oracles.violate(
+        Oracle::kProcess, with_symptom("a process crashes", both(text_of(*crash_), error)),
+        fmt::format("on {}, {}{}", name, text_of(*crash_), log.last_words(crashed_at_ - kMoment)));
+  }
+  quote_.reset();
+  crash_.reset();
+  seen_at_.reset();
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,38 @@
+// FailureWatch reports the failures that a node may outlive: a process that crashes, and a line
+// that `fails_when` or a sanitizer marks. It waits a moment, because the cause may follow in the
+// next line, and because an end of the whole node says more.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "sim/programs/programs.h"
+
+namespace tally::sim {
+
+class FailureWatch {
+ public:
+  FailureWatch(Programs& programs, const Program& program)
+      : programs_(programs), program_(program) {}
+
+  void on_line(std::string_view line);
+  // Returns false if the crash is no violation. With `may_abort`, SIGABRT is a deliberate end.
+  bool take(const Crash& crash, bool may_abort);
+  bool has_crash() const { return crash_.has_value(); }
+  // Returns how long it still waits before report(), or nullopt if it has seen nothing.
+  std::optional<Duration> time_left() const;
+  // Reports what it has seen, if anything.
+  void report();
+
+ private:
+  Programs& programs_;
+  const Program& program_;
+  std::optional<LogQuote> quote_;
+  std::string matched_;  // the text of `fails_when` that it contains
+  std::optional<Crash> crash_;
+  VirtualTime crashed_at_{};
+  std::optional<VirtualTime> seen_at_;  // the first of these
+};
+
+}  // namespace tally::sim

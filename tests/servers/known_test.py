@@ -1,0 +1,153 @@
+#!/usr/bin/env python3
+"""A known or admitted failure steps aside, and hides no other."""
+
+import re
+import unittest
+from xml.etree import ElementTree
+
+from toys import IDLE, LOST, ToyTest, fault, operations
+
+# It cannot start again, and with `flaw`, it crashes when it is asked to stop.
+FRAGILE = """[ -e id ] && {{ echo 'fatal: the "id" is \\ empty'; exit 1; }}
+trap '{flaw}; rm id; exit' TERM; : > id; echo is up; while :; do sleep 0.05; done"""
+LOSSY_LOG = """
+    items = []
+    def answer(verb, key, value=None):
+        if value is None:
+            return " ".join(items[1:])
+        items.append(f"{len(items) + 1}={value}")
+        return len(items)
+    serve(answer)
+"""
+
+
+class Known(ToyTest):
+    def fragile(self, known="", flaw=":"):
+        self.shell(FRAGILE.format(flaw=flaw), "survives: [KILL, STOP, PAUSE] " + known)
+
+    def test_the_printed_line_sets_a_failure_aside_and_no_other(self):
+        self.fragile()
+        lines = set(re.findall("to set it aside: (.*)", self.sweep("1..12", code=1)))
+        self.assertEqual(len(lines), 1)
+        known = lines.pop()
+        self.fragile(known + ' known: "pigs fly"')
+        text = self.sweep("1..12", "--out", "found", "--shrink", "5s", "--junit", "junit.xml")
+        self.assertRegex(text, r"0 violations.*, [1-9]\d* known\n")
+        self.assertIn('remark: known: "pigs fly" has set no run aside', text)
+        self.assertEqual([path.name for path in (self.folder / "found").iterdir()], ["sweep.json"])
+        self.assertEqual(len(ElementTree.parse(self.folder / "junit.xml").findall(".//skipped")), 2)
+        self.assertRegex(self.sim("merge", "found"), r"known, \d+ times?: process")
+        self.assertIn("does not start again", self.outcome(fault("KILL", 100)))
+        self.fragile(known, flaw="kill -SEGV $$")
+        self.assertIn("a process crashes", self.sweep("1..12", code=1))
+
+    def test_a_sweep_of_nothing_but_known_failures_is_vacuous(self):
+        self.shell("echo is up; sleep 0.1; exit 1", 'known: "process"')
+        self.assertIn("every run has ended with a known failure", self.sweep("1..3", code=4))
+
+    def test_the_answers_before_a_known_failure_are_judged(self):
+        self.python(LOSSY_LOG.replace("items = []", "items = []; assert not IS_RESTARTED"),
+                    'model: "log" known: "does not start again"')
+        kill = fault("KILL", 200)
+        self.assertIn("does not start again", self.outcome(operations("append k0 5") + kill))
+        self.assertEqual(self.outcome(operations("append k0 5", "read k0") + kill),
+                         "log: an item is lost")
+
+    def test_the_signal_of_a_known_end_is_no_new_failure(self):
+        self.shell("[ -e f ] && kill -SEGV $$; : > f; echo is up; sleep 99", 'known: "start again"')
+        self.assertIn("does not start again", self.outcome(fault("KILL", 100)))
+
+    def test_a_check_that_a_known_failure_prevents_is_counted(self):
+        self.write("cluster.txtpb",
+                   IDLE.replace("sleep 1000", "sleep 0.4") + 'check: "true" known: "process"')
+        self.outcome()
+        self.assertIn("`check` does not see it", str(self.result["remarks"]))
+
+    def test_a_known_wrong_answer_hides_no_rule(self):
+        self.write("verdict", '{"broken": "known rule"} {"broken": "new rule"}')
+        self.python(LOSSY_LOG,
+                    'model: "log" check: "cat {here}/verdict" known: "is lost" known: "known"')
+        self.assertEqual(self.outcome(operations("append k0 5", "read k0")), "rule: new rule")
+
+    def test_an_empty_text_would_hide_everything(self):
+        self.fragile('known: " "')
+        self.assertIn("known must be a part of one line", self.sweep("1..1", code=2))
+
+
+class Fingerprints(ToyTest):
+    def test_the_cause_after_a_heading_tells_crashes_apart(self):
+        for heading, causes in [
+                ("thread 'main' panicked at src/a.rs:7:9:", ["corrupt key", "out of bounds"]),
+                ("=== PANIC ===\npanicked at src/a.rs:7:9:", ["corrupt key", "out of bounds"]),
+                ("1:M 01 Jan 2030 # === ASSERTION FAILED ===",
+                 ["==> db.c:12 'de' is not true", "==> db.c:99 'retval' is not true"])]:
+            found = set()
+            for cause in causes:
+                self.write("words", f"{heading}\n{cause}\nnote: see above\n")
+                self.shell("echo is up; sleep 0.4; cat /cluster/words; exit 1")
+                found.add(self.outcome())
+                self.assertIn(cause, self.result["violation"]["message"])
+            self.assertEqual(len(found), 2, found)
+
+    def test_two_unwraps_in_one_file_differ(self):
+        for line in 7, 90:
+            self.shell(f"echo is up; sleep 0.4; printf 'panicked at a.rs:{line}:2:\\nNone\\n'")
+            self.assertRegex(self.outcome(), f"panicked at a.rs: None: line {line}$")
+
+    def test_a_scenario_may_expect_only_the_heading(self):
+        self.shell("echo is up; sleep 0.4; echo 'panicked at a.rs:1:2:'; echo no key; exit 1")
+        for words, wanted in ("panicked at a.rs", "ok"), ("panicked at", "process"):
+            clause = "a process ends without a cause: " + words
+            expect = f'expect {{ violation: "process" clause: "{clause}" }}'
+            self.assertIn(wanted, self.outcome(expect))
+
+    def test_two_failed_set_ups_differ(self):
+        found = set()
+        for error in "no such table", "access denied":
+            self.shell("echo is up; sleep 99", f"""setup: "sh -c 'echo 12: {error}; false'" """)
+            found.add(self.outcome())
+        self.assertEqual(found, {f"setup: the set-up of the cluster file fails: setup: {error}"
+                                 for error in ("no such table", "access denied")})
+
+
+class Admissions(ToyTest):
+    LOSS = operations("append k0 5", "append k0 6", "read k0")
+    EARLY = fault("PAUSE", 1, more="duration_ms: 5")
+
+    def test_only_what_follows_a_fault_is_admitted(self):
+        self.python(LOSSY_LOG, 'model: "log" admits: "an item is lost"')
+        self.assertEqual(self.outcome(self.LOSS + self.EARLY), "ok")
+        self.assertEqual(self.outcome(self.LOSS + fault("PAUSE", 400)), "log: an item is lost")
+        unnoticed = fault("SLOW_DISK", 1, more="duration_ms: 5 factor: 9")
+        self.assertEqual(self.outcome(self.LOSS + unnoticed), "log: an item is lost")
+
+    def test_a_file_can_name_the_faults(self):
+        for kinds, wanted in ("PAUSE, KILL", "ok"), ("KILL", "log: an item is lost"):
+            admission = f'admits_after {{ rule: "an item is lost" faults: [{kinds}] }}'
+            self.python(LOSSY_LOG, 'model: "log" ' + admission)
+            self.assertEqual(self.outcome(self.LOSS + self.EARLY), wanted)
+        self.python(LOSSY_LOG, 'model: "log" admits_after { rule: "an item is lost" }')
+        self.assertIn("admits_after needs", self.sweep("1..1", code=2))
+
+    def test_one_anomaly_hides_no_other(self):
+        self.write("cluster.txtpb", IDLE + 'check: "cat {here}/verdict" admits: "G-single"')
+        for types, wanted in (":G-single", "ok"), (":G-single :G0", "rule: G0"):
+            self.write("verdict", f"{{:valid? false :anomaly-types [{types}]}}")
+            self.assertEqual(self.outcome(fault("PAUSE", 50)), wanted)
+
+    def test_a_disagreement_hides_no_loss(self):
+        for kept, wanted in (True, "ok"), (False, LOST):
+            self.python(f"""
+                def answer(verb, key, value=None):
+                    if value is not None and ({kept} or value != "6"):
+                        values[value] = key
+                    return "ok" if value else " ".join(one for one in values if values[one] == key)
+                serve(answer)
+            """, 'model: "set" consistency: "eventual" admits: "the healed nodes do not agree"',
+                        count=2)
+            plan = operations("add k0 5", "add k0 6") + fault("PAUSE", 200)
+            self.assertEqual(self.outcome(plan), wanted)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+"""Nothing that the simulator has seen is dropped on the way to a verdict."""
+
+import json
+import random
+import unittest
+
+from toys import IDLE, LOST, ToyTest, fault, operations
+
+FULL = fault("DISK_FULL", 100, more="duration_ms: 200")
+FALSE = json.dumps(
+    {"antithesis_assert": {"assert_type": "always", "message": "it grows", "condition": False}})
+
+
+def with_worker(end):
+    return f"echo is up; while :; do sh -c 'sleep 0.2; {end}'; done 2> /dev/null"
+
+
+class Crashes(ToyTest):
+    def test_a_worker_must_not_crash(self):
+        for name, number in ("SEGV", 11), ("BUS", 7), ("ILL", 4), ("FPE", 8), ("ABRT", 6):
+            with self.subTest(name):
+                self.shell(with_worker(f"kill -{name} $$"))
+                self.assertRegex(self.outcome(),
+                                 f"^process: a process crashes: .*sh dies of the signal {number}$")
+
+    def test_a_worker_may_exit_or_be_killed(self):
+        for end in "exit 3", "kill -KILL $$", "sleep 9 & kill -ABRT $!":
+            with self.subTest(end):
+                self.shell(with_worker(end))
+                self.assertEqual(self.outcome(), "ok")
+
+    def test_other_crashes_get_a_remark(self):
+        self.shell(with_worker("kill -TRAP $$"),
+                   """action { name: "a" run: "sh -c 'kill -SEGV $$'" }""")
+        self.assertEqual(self.outcome(fault("ACTION", 100, more='action: "a"')), "ok")
+        self.assertRegex(str(self.result["remarks"]), "signal 11.*signal 5")
+
+    def test_a_server_must_not_crash_where_it_may_end(self):
+        for end, wanted in ("exit 1", "ok"), ("kill -SEGV $$", "process: a process crashes"):
+            with self.subTest(end):
+                self.shell(f"trap '{end}' TERM; echo is up; while :; do sleep 0.05; done")
+                self.assertIn(wanted, self.outcome(fault("STOP", 100, more="duration_ms: 200")))
+                self.shell(f"echo is up; [ -e f ] && sleep 99; : > f; sleep 0.4; {end}",
+                           nodes="may_exit: true")
+                self.assertIn(wanted, self.outcome())
+
+    def test_after_a_full_disk_only_an_abort_is_deliberate(self):
+        for name, wanted in ("ABRT", "ok"), ("SEGV", "process: a process crashes"):
+            with self.subTest(name):
+                self.shell("echo is up; "
+                           f"while sleep 0.05; do echo > f || kill -{name} $$; rm f; done")
+                self.assertIn(wanted, self.outcome(FULL))
+
+    def test_fails_when_names_lines_that_are_violations(self):
+        script = "echo is up; echo 'task 7 panicked at a.rs:1:2:'; echo no quorum; sleep 99"
+        self.shell(script, nodes='fails_when: "BUG"')
+        self.assertEqual(self.outcome(), "ok")
+        self.shell(script, nodes='fails_when: "BUG" fails_when: "panicked at"')
+        self.assertEqual(self.outcome(), "process: a server prints a failure: "
+                                         "task panicked at a.rs: no quorum: line 1")
+        self.shell("echo is up; echo E12 7; sleep 99", nodes='fails_when: "E12"')
+        self.assertEqual(self.outcome(), "process: a server prints a failure: E12")
+        self.shell("echo is up; python3 -S -c '{}[1]'; sleep 99", nodes='fails_when: "Traceback"')
+        self.assertIn("KeyError", self.outcome())
+        self.shell(script, nodes='fails_when: ""')
+        self.assertIn("a part of one line", self.sweep("1..1", code=2))
+
+
+class Assertions(ToyTest):
+    def test_they_count_from_any_machine_and_in_any_form(self):
+        self.write("line", FALSE + "\n")
+        append = "sh -c 'cat {here}/line >> $ANTITHESIS_SDK_LOCAL_OUTPUT'"
+        for top in f'check: "{append}"', 'check: "cat {here}/line"', 'setup: "cat {here}/line"':
+            with self.subTest(top):
+                self.write("cluster.txtpb", IDLE + top)
+                self.assertEqual(self.outcome(), "assertion: it grows")
+        self.shell("echo is up; cat /cluster/line >&2; sleep 99")
+        self.assertEqual(self.outcome(), "assertion: it grows")
+
+    def test_the_environment_cannot_send_them_elsewhere(self):
+        self.shell(f"echo is up; echo '{FALSE}' >> $ANTITHESIS_OUTPUT_DIR/sdk.jsonl; sleep 99",
+                   nodes='environment: "ANTITHESIS_OUTPUT_DIR=/tmp"')
+        self.assertRegex(self.sweep("1..1", code=1), "(?s)ANTITHESIS_OUTPUT_DIR stays.*it grows")
+
+    def test_half_an_assertion_needs_a_fault(self):
+        self.shell(f"echo is up; echo '{FALSE[:50]}' >> $ANTITHESIS_SDK_LOCAL_OUTPUT; sleep 99")
+        self.assertEqual(self.outcome(), "unsupported")
+
+
+class Doubts(ToyTest):
+    def test_a_check_may_be_undecided_or_endless(self):
+        self.write("verdict", "{:valid? :unknown}\n")
+        self.write("cluster.txtpb", IDLE + 'check: "cat {here}/verdict"')
+        self.assertEqual(self.outcome(), "undecided")
+        self.write("cluster.txtpb", IDLE + f'check: "yes {"y" * 999}"')
+        self.assertEqual(self.outcome(), "unsupported")
+        self.assertIn("more than 16 MiB", self.result["reason"])
+
+    def test_a_counter_with_too_many_sums_is_never_ok(self):
+        adds = operations(*(f"add k0 {one}" for one in random.Random(1).sample(range(10**8), 22)))
+        for final, wanted in (0, "ok"), (10**8 + 1, "undecided"):
+            with self.subTest(final):
+                self.python(f"""
+                    def answer(verb, key, amount="0"):
+                        if int(amount) > 5:
+                            return "unknown"
+                        values[key] = values.get(key, {final}) + int(amount)
+                        return values[key]
+                    serve(answer)
+                """, 'model: "counter" consistency: "eventual" keys: 1')
+                self.assertEqual(self.outcome(adds + operations("add k0 1")), wanted)
+        self.python('serve(lambda verb, key, *more: {("7",): "ok", (): 0}.get(more, "unknown"))',
+                    'model: "counter" consistency: "eventual" keys: 1')
+        self.assertEqual(self.outcome(adds + operations("add k0 7")), LOST)
+
+    def test_a_seed_that_is_stuck_when_the_time_ends_is_undecided(self):
+        def restarting(script):
+            self.shell(f"[ -e started ] && {script}; : > started; echo is up; sleep 99",
+                       "survives: [KILL, PAUSE]")
+
+        restarting("exit 1")
+        failed = {one.get("seed") for one in self.results(
+            "sweep", "--cluster", "cluster.txtpb", "--seeds", "1..12", codes=(1,))}
+        stuck = next(seed for seed in range(2, 13) if seed in failed and seed - 1 not in failed)
+        restarting("while :; do i=0; while [ $i != 3000 ]; do i=$((i + 1)); done; [ -e f ]; done")
+        self.assertIn(f"seed {stuck}: undecided: the run seems stuck",
+                      self.sweep(f"{stuck - 1}..{stuck}", "--for", "6s", code=4))
+
+    def test_a_merge_is_never_greener_than_a_part(self):
+        for name, command in ("good", "true"), ("bad", "false"):
+            self.write("cluster.txtpb", IDLE + 'check: "true" survives: [ACTION] '
+                                               f'action {{ name: "a" run: "{command}" }}')
+            self.sweep({"good": "1..4", "bad": "5..8"}[name], "--out", name,
+                       code={"good": 0, "bad": 4}[name])
+        self.sim("merge", "good")
+        self.assertIn("'a' never succeeds", self.sim("merge", "good", "bad", codes=(4,)))
+        for shard in "1/2", "2/2":
+            self.sweep("1..4", "--shard", shard, "--out", "shards")
+        self.sim("merge", "shards", codes=(4,))
+        self.sim("report", "--sweep", "shards", "--out", "page.html")
+        self.assertIn("never succeeds", (self.folder / "page.html").read_text())
+        self.write("empty.json", json.dumps({"seeds": 0}))
+        self.assertIn("no seed has finished", self.sim("merge", "good", "empty.json", codes=(4,)))
+
+
+class Operator(ToyTest):
+    def test_what_the_operator_does_is_counted(self):
+        for script, nodes, plan, remark in [
+                ("while sleep 0.05; do echo > f || sleep 99; rm f; done", "", FULL,
+                 "is killed at healing"),
+                ("while sleep 0.05; do echo > f || exit 1; rm f; done", "", FULL,
+                 "ends after a full or failing disk"),
+                ("sleep 0.5", "may_exit: true", "", "ends as may_exit allows"),
+                ("trap '' TERM; sleep 99", 'upgrade: "sh {here}/node.sh"',
+                 fault("UPGRADE", 100, more="period_ms: 100"), "does not end for its upgrade")]:
+            with self.subTest(remark):
+                self.shell("echo is up; " + script, nodes=nodes)
+                self.assertEqual(self.outcome(plan), "ok")
+                self.assertIn(remark, str(self.result["remarks"]))
+
+
+if __name__ == "__main__":
+    unittest.main()

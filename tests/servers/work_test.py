@@ -1,0 +1,173 @@
+#!/usr/bin/env python3
+"""A sweep is green only if it did the work that its cluster file asks for."""
+
+import re
+import unittest
+
+from toys import FAST, IDLE, ToyTest, fault
+
+BANK = """request { text: "transfer {key} {key} {small}" } request { text: "balances" }
+check: "true" survives: [PAUSE, KILL]"""
+REGISTER = 'model: "register" operations: ["read", "write"] '
+
+
+class Requests(ToyTest):
+    def test_a_kind_of_request_must_work(self):
+        self.python('serve(lambda verb, *rest: "ok")', BANK)
+        counts = self.summary("1..3")["work"]["requests"]
+        self.assertEqual(set(counts), {"transfer", "balances"})
+        self.assertGreater(counts["transfer"]["answered"], 5)
+        self.python('serve(lambda verb, *rest: "failed" if verb == "transfer" else "ok")', BANK)
+        text = self.sweep("1..3", "--junit", "junit.xml", code=4)
+        for output in text, (self.folder / "junit.xml").read_text():
+            self.assertRegex(output, r"transfer +0 +[1-9]\d+ +\d+\n")
+            self.assertRegex(output, "vacuous: less than 5 % of the requests .*transfer")
+
+    def test_those_of_free_clients_count_too(self):
+        self.python("serve(register)", 'check: "true" survives: [PAUSE]', client="""
+            for _ in range(20):
+                time.sleep(0.05)
+                print('{:process 0 :type :invoke :f :pay} \\n{:process 0 :type :fail :f :pay}')
+        """)
+        file = self.folder / "cluster.txtpb"
+        file.write_text(file.read_text().replace("clients {", "clients { free: true"))
+        self.assertEqual(self.summary("1..2", code=4)["work"]["requests"],
+                         {"pay": {"answered": 0, "failed": 40, "unknown": 0}})
+
+    def test_each_kind_must_work_again(self):
+        for refuses, wanted in [
+                ("False", "ok"),
+                ("IS_RESTARTED", "liveness: a kind of request does not work again: transfer"),
+                # This has nothing to do with the fault.
+                ("'used' in values or values.update(used=1)", "ok")]:
+            with self.subTest(refuses):
+                self.python(f"""serve(lambda verb, *rest:
+                                     "failed" if verb == "transfer" and ({refuses}) else "ok")""",
+                            BANK.replace('"balances"', '"balances" weight: 2'))
+                self.assertEqual(self.outcome(fault("KILL", 700), duration_ms=900), wanted)
+
+    def test_each_node_must_serve_again(self):
+        for is_stuck, wanted in [(False, "ok"),
+                                 (True, "liveness: a healed node does not serve again")]:
+            with self.subTest(is_stuck):
+                self.python(f"""
+                    def forward(*words):
+                        return "failed" if IS_RESTARTED and {is_stuck} else ask(IPS[0], *words)
+                    serve(register if ID == 1 else forward)
+                """, REGISTER, count=2)
+                self.assertEqual(self.outcome(fault("KILL", 300, node=2)), wanted)
+
+    def test_where_only_a_leader_serves_a_former_one_must_only_reply(self):
+        for rest, wanted in ("0", "ok"), ("999", "liveness: a healed node does not serve again"):
+            with self.subTest(rest):
+                self.python(f"""
+                    begin = time.monotonic()
+                    def answer(*words):
+                        time.sleep({rest} * IS_RESTARTED)
+                        age = time.monotonic() - begin
+                        leads = age > 0.6 if ID == 1 else 0.2 < age < 0.6 and not IS_RESTARTED
+                        return "ok" if leads else "failed not the leader"
+                    serve(answer)
+                """, BANK, count=2)
+                plan = fault("PAUSE", 1) + fault("KILL", 500, node=2)
+                self.assertEqual(self.outcome(plan, duration_ms=900), wanted)
+
+    def test_a_silent_node_gets_a_remark_if_clients_choose_their_nodes(self):
+        self.python("""
+            if IS_RESTARTED and ID == 2:
+                print("is up")
+                time.sleep(999)
+            serve(lambda *words: "ok")
+        """, BANK, count=2, client="""
+            for line in sys.stdin:
+                print(min(ask(ip, line.strip()) for ip in IPS))
+        """)
+        file = self.folder / "cluster.txtpb"
+        file.write_text(file.read_text().replace(" {node}", ""))
+        self.assertEqual(self.outcome(fault("KILL", 200, node=2), duration_ms=900), "ok")
+        self.assertIn("n2 has served, but not since", str(self.result["remarks"]))
+
+    def test_placeholders_in_capitals_are_filled_in(self):
+        self.python("serve(register)", 'model: "register" request { text: "write {Key} {UNIQUE}" }')
+        self.assertRegex(self.sim("run", "--cluster", "cluster.txtpb", "--scenario", "no-faults",
+                                  "--trace", "text"), r"asks: write k\d \d+\n")
+
+
+class Faults(ToyTest):
+    def test_an_action_must_succeed(self):
+        for command, column, code in ("true", "succeeded", 0), ("false", "failed", 4):
+            self.write("cluster.txtpb", IDLE + 'check: "true" survives: [ACTION] '
+                                               f'action {{ name: "compact" run: "{command}" }}')
+            counts = self.summary("1..4", code=code)["work"]["actions"]["compact"]
+            self.assertEqual({name for name, count in counts.items() if count}, {column})
+
+    def test_a_fault_that_no_program_notices_tests_nothing(self):
+        for kind in "DISK_FULL", "SLOW_DISK", "DISK_STALL", "PARTITION", "SLOW_LINK":
+            with self.subTest(kind):
+                self.shell("echo is up; sleep 99", f"survives: [{kind}]", count=2)
+                text = self.sweep("1..3", code=4)
+                self.assertIn("no fault has had an effect", text)
+                self.assertRegex(text, f"not tested.*fault_{kind.lower()}")
+                self.assertIn("may not form a cluster: n1, n2", text)
+
+    def test_a_fault_counts_once_it_is_noticed(self):
+        for kind in "SLOW_DISK", "DISK_STALL", "PARTITION", "SLOW_LINK":
+            with self.subTest(kind):
+                self.python("""
+                    print("is up")
+                    link, file = socket.socket(type=socket.SOCK_DGRAM), os.open("f", os.O_CREAT | 1)
+                    while not time.sleep(0.02):
+                        link.sendto(b"x", (IPS[ID % 2], 7000))
+                        os.write(file, b"x")
+                        os.fsync(file)
+                """, f'request {{ text: "ping" }} check: "true" survives: [{kind}]', count=2,
+                            client='for line in sys.stdin: print("ok")')
+                text = self.sweep("1..2")
+                self.assertNotIn("fault_" + kind.lower(), text)
+                self.assertNotIn("may not form a cluster", text)
+
+    def test_a_full_disk_bites_a_server_that_only_appends(self):
+        self.shell("echo is up; while sleep 0.02; do echo >> log || exit 1; done",
+                   "survives: [DISK_FULL]")
+        counts = self.summary("1..24")["work"]["faults"]["disk_full"]
+        self.assertGreater(counts["fired"], (counts["fired"] + counts["idle"]) / 3)
+
+
+class Boots(ToyTest):
+    def test_seeds_of_one_boot_draw_their_own_network_and_disks(self):
+        self.shell("echo is up; sleep 99")
+        drawn = [self.results("run", "--cluster", "cluster.txtpb", "--seed", seed,
+                              codes=(0, 4))[0]["parameters"] for seed in range(1, 16)]
+        shared = [text for text in drawn if "boot_seed: 1 " in text + " "]
+        for name in "duplicate_ppm", "latency_us_max", "split_percent", "sync_us_max":
+            self.assertGreater(len({re.search(name + r": \d+|$", text)[0] for text in shared}), 1)
+        self.check_sharing("cluster.txtpb", range(1, 16))
+
+    def test_some_seeds_ask_a_server_in_its_first_start(self):
+        self.python("""
+            begin = time.monotonic()
+            def answer(*words):
+                global begin
+                if time.monotonic() > begin + 0.2:
+                    begin = float("inf")
+                    values.clear()
+                return register(*words)
+            serve(answer)
+        """, REGISTER + "survives: [PAUSE] keys: 1", nodes="")
+        self.assertIn("no order explains", self.sweep("1..64", "--stop-at-first", code=1))
+
+    def test_most_boots_end_with_their_files_written_back(self):
+        self.write("cluster.txtpb", FAST + """model: "none" survives: [CRASH] nodes { count: 1
+            run: "sh -c '[ -e id -a ! -s id ] && exit 1; [ -e id ] || echo 7 > id;"
+                 " sync .; sleep 99'" }""")
+        crash = fault("CRASH", 100)
+        for value, wanted in ("true", {"ok"}), ("false", {"ok", "process"}):
+            self.assertEqual({self.outcome(crash, "--seed", seed, "--set", "boot_seed=1", "--set",
+                                           f"disk.written_back={value}").split(":")[0]
+                              for seed in range(1, 13)}, wanted)
+        failed = self.summary("1..64", code=1)["violations"]
+        self.assertLess(failed, 16)
+
+
+if __name__ == "__main__":
+    unittest.main()
