@@ -21,11 +21,14 @@ bool is_known(const sim::RunSpec& spec, const sim::RunResult& result) {
   return result.violation && known_as(spec.subject.known_failures, *result.violation) != nullptr;
 }
 
-sim::RunResult repeated_result(sim::RunSpec spec, sim::RunResult first, const RunForResult& run) {
-  spec.waits_for_recovery = false;
+sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
+                               const RunForResult& run) {
   sim::RunResult second = run(spec);
   first.cpu_ns += second.cpu_ns;
-  if (second.digest == first.digest && fingerprint(second) == fingerprint(first)) return first;
+  if (second.digest == first.digest && fingerprint(second) == fingerprint(first)) {
+    first.violation = std::move(second.violation);
+    return first;
+  }
   if (second.digest == 0) return second;
   const auto same_count =
       std::ranges::mismatch(first.marks, second.marks).in1 - first.marks.begin();
@@ -62,7 +65,10 @@ std::string last_log_lines(sim::RunSpec spec) {
 sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
                              const RunForResult& run_shared, RepeatCounts* repeated) {
   constexpr int kRepeatCountMax = 3;
-  sim::RunResult result = run_shared ? run_shared(spec) : run(spec);
+  // While a sweep may still be green, a violation must come out at once. Its repetition then waits.
+  sim::RunSpec first = spec;
+  if (repeated != nullptr && repeated->empty()) first.waits_for_recovery = false;
+  sim::RunResult result = run_shared ? run_shared(first) : run(first);
   if (!result.violation || (repeated != nullptr && is_known(spec, result))) return result;
   if (repeated == nullptr || (*repeated)[fingerprint(result)] < kRepeatCountMax) {
     result = repeated_result(spec, std::move(result), run);

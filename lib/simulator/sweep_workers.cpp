@@ -32,6 +32,8 @@ struct Shared {
   SeedQueue seeds;
   // The seed that each worker is currently running, or kNoSeed if the worker is idle.
   std::atomic<uint64_t> running[kJobsMax] = {};
+  // True while that seed is repeated, because it has ended with a violation.
+  std::atomic<bool> is_repeating[kJobsMax] = {};
 };
 
 // ---- Code of the worker processes
@@ -46,11 +48,15 @@ int work(const SweepOptions& options, const std::string& sharing_problem, Shared
   std::signal(SIGINT, SIG_IGN);  // ignore Ctrl-C; the parent process stops the workers
   begin_runs_for(parent, options.subject);
   SharedRuns runs(options.scenario, sharing_problem);
-  const auto run_alone = [&](const sim::RunSpec& spec) { return runs.run_alone(spec); };
+  const auto run_alone = [&](const sim::RunSpec& spec) {
+    shared.is_repeating[worker].store(true);
+    return runs.run_alone(spec);
+  };
   const auto run_shared = [&](const sim::RunSpec& spec) { return runs.run(spec); };
   RepeatCounts repeated;
   while (const std::optional<uint64_t> taken = shared.seeds.take(worker)) {
     const uint64_t seed = *taken;
+    shared.is_repeating[worker].store(false);
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error =
@@ -102,7 +108,7 @@ class Workers {
       if (!start_worker(number)) return false;
     }
     collect();
-    if (hooks_.is_out_of_time()) report_stuck_seeds();
+    if (hooks_.is_out_of_time()) report_unfinished_seeds();
 #ifdef TALLY_COVERAGE
     shared_->seeds.close();
     for (const Worker& worker : workers_) {
@@ -145,21 +151,25 @@ class Workers {
   }
 
   // A seed that was just unlucky to begin last says nothing, and is left out.
-  void report_stuck_seeds() {
-    if (!slowest_) return;
+  void report_unfinished_seeds() {
     for (unsigned number = 0; number < workers_.size(); ++number) {
       const Worker& worker = workers_[number];
       const WallClock::duration busy = WallClock::now() - worker.busy_since;
       sim::RunResult result;
       result.seed = shared_->running[number].load();
-      if (!worker.child || result.seed == kNoSeed || result.seed == worker.reported_seed ||
-          busy < std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_))
-        continue;
-      result.set_verdict(
-          sim::RunResult::Verdict::kUndecided,
-          fmt::format("the run seems stuck: --for has ended it after {} s, and the slowest other "
-                      "one has taken {} ms",
-                      busy / std::chrono::seconds(1), *slowest_ / std::chrono::milliseconds(1)));
+      if (!worker.child || result.seed == kNoSeed || result.seed == worker.reported_seed) continue;
+      std::string why;
+      if (shared_->is_repeating[number].load()) {
+        why = "the run has ended with a violation, and --for has cut its repetition short";
+      } else if (slowest_ &&
+                 busy >= std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_)) {
+        why = fmt::format(
+            "the run seems stuck: --for has ended it after {} s, and the slowest other "
+            "one has taken {} ms",
+            busy / std::chrono::seconds(1), *slowest_ / std::chrono::milliseconds(1));
+      }
+      if (why.empty()) continue;
+      result.set_verdict(sim::RunResult::Verdict::kUndecided, std::move(why));
       hooks_.on_result(result);
     }
   }

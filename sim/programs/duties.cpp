@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include "core/user_text.h"
+
 namespace tally::sim {
 namespace {
 
@@ -33,36 +35,59 @@ bool do_followers_serve(const Programs& programs) {
   return false;
 }
 
-std::vector<Duty> duties_of_kinds(const Programs& programs) {
-  std::set<std::string> answered;
-  std::set<std::string> exempt;
+void excuse(Programs& programs, const std::string& what, const char* why) {
+  ++programs.remarks[what + " is not asked again after healing, " + why];
+}
+
+constexpr const char* kFailedEarly = "because it has failed before the first fault";
+
+std::vector<Duty> duties_of_kinds(Programs& programs) {
+  std::set<std::string> open;
+  std::set<std::string> done;
+  std::set<std::string> failed_early;
   for (const ClientCall& call : programs.history) {
     const std::string kind = programs.setup.kind_of(call.request);
-    if (call.is_answered()) answered.insert(kind);
-    if (call.is_answered() ? is_of_last_client(programs, call) : is_calm(programs, call))
-      exempt.insert(kind);
+    if (call.is_answered()) {
+      (is_of_last_client(programs, call) ? done : open).insert(kind);
+    } else if (is_calm(programs, call)) {
+      failed_early.insert(kind);
+    }
   }
   std::vector<Duty> duties;
-  for (const std::string& kind : answered) {
-    if (!exempt.contains(kind)) duties.push_back({{kind}, std::nullopt});
+  for (const std::string& kind : open) {
+    if (done.contains(kind)) continue;
+    if (failed_early.contains(kind)) {
+      excuse(programs, "the request " + excerpt(kind), kFailedEarly);
+    } else {
+      duties.push_back({{kind}, std::nullopt});
+    }
   }
   return duties;
 }
 
-std::optional<Duty> duty_of_node(const Programs& programs, size_t reader, bool may_turn_away) {
+std::optional<Duty> duty_of_node(Programs& programs, size_t reader, bool may_turn_away) {
   const uint32_t number = programs.setup.data_nodes[reader];
   std::set<std::string> answered;
   std::set<std::string> replied_to;
+  bool has_failed_early = false;
   for (const ClientCall& call : programs.history) {
     if (call.node != number) continue;
     const bool has_reply = call.is_answered() || call.is_turned_away;
     if (call.is_answered() && is_of_last_client(programs, call)) return std::nullopt;
-    if (!has_reply && is_calm(programs, call)) return std::nullopt;
+    has_failed_early |= !has_reply && is_calm(programs, call);
     may_turn_away |= call.is_turned_away && is_calm(programs, call);
     if (has_reply) replied_to.insert(programs.setup.kind_of(call.request));
     if (call.is_answered()) answered.insert(programs.setup.kind_of(call.request));
   }
   if (replied_to.empty() || programs.setup.nodes[number].probe) return std::nullopt;
+  // An action may have removed a member, and only a probe tells when a damaged one needs a new
+  // disk.
+  if (has_failed_early ||
+      programs.follows_fault(programs.now(), {ACTION, BIT_ROT, CUT_FILE, WIPE})) {
+    excuse(programs, to_string(programs.who(number)),
+           has_failed_early ? kFailedEarly : "because of an action or damage; give it a probe");
+    return std::nullopt;
+  }
   may_turn_away |= answered.empty();
   const std::set<std::string>& kinds = may_turn_away ? replied_to : answered;
   return Duty{{kinds.begin(), kinds.end()}, reader, may_turn_away};
@@ -70,16 +95,11 @@ std::optional<Duty> duty_of_node(const Programs& programs, size_t reader, bool m
 
 }  // namespace
 
-std::vector<Duty> open_duties(const Programs& programs) {
+std::vector<Duty> open_duties(Programs& programs) {
   if (!programs.follows_fault(programs.now())) return {};
   const ClusterSetup& setup = programs.setup;
   std::vector<Duty> duties = duties_of_kinds(programs);
-  // An action may have removed a member, and only a probe tells when a damaged one needs a new
-  // disk.
-  if (!setup.can_choose_node() ||
-      programs.follows_fault(programs.now(), {ACTION, BIT_ROT, CUT_FILE, WIPE})) {
-    return duties;
-  }
+  if (!setup.can_choose_node()) return duties;
   // The built-in client can tell a refusal of a working node from others.
   const bool may_turn_away = setup.clients.empty() || !do_followers_serve(programs);
   for (size_t reader = 0; reader < setup.data_nodes.size(); ++reader) {

@@ -17,7 +17,7 @@ struct Duty {
 };
 
 // Returns a duty for each kind of request and each node that has worked, but not for the last
-// client. What has failed even before the first fault has no duty.
-std::vector<Duty> open_duties(const Programs& programs);
+// client. What has failed even before the first fault has no duty, and gets a remark.
+std::vector<Duty> open_duties(Programs& programs);
 
 }  // namespace tally::sim

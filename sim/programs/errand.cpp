@@ -9,6 +9,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/programs/assertions.h"
+#include "sim/programs/failure_watch.h"
 
 namespace tally::sim {
 
@@ -43,6 +44,11 @@ void Errand::on_line(std::string_view line) {
   if (trimmed(line).empty() ||
       read_printed_assertion(programs_, programs_.who(program_.number()), line))
     return;
+  const auto is_in_line = [&](const std::string& text) { return line.find(text) != line.npos; };
+  if (!sanitizer_report_in(line).empty() ||
+      std::ranges::any_of(program_.launch().fails_when, is_in_line)) {
+    ++programs_.remarks[rules_.name + " prints a sanitizer's report or a text of fails_when"];
+  }
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
   last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
   if (programs_.narrator == nullptr || !rules_.shows_output) return;

@@ -28,7 +28,6 @@ class Errand {
   // Call this after the machine has run. Returns when both must run again.
   Time step(Time now);
 
-  const std::string& name() const { return rules_.name; }
   bool has_succeeded() const { return has_succeeded_; }
   bool is_over() const { return has_succeeded_ || (!rules_.is_repeated && failure_count_ > 0); }
   uint64_t failure_count() const { return failure_count_; }

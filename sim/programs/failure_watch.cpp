@@ -20,14 +20,18 @@ std::string both(const std::string& first, const std::string& second) {
 
 }  // namespace
 
-void FailureWatch::on_line(std::string_view line) {
+std::string sanitizer_report_in(std::string_view line) {
   const size_t summary = line.find("SUMMARY: ");
-  if (summary != std::string_view::npos &&
-      line.substr(summary + 9, 28).find("Sanitizer: ") != std::string_view::npos) {
+  if (summary == line.npos || line.substr(summary + 9, 28).find("Sanitizer: ") == line.npos)
+    return {};
+  return printable(line.substr(summary, 300));
+}
+
+void FailureWatch::on_line(std::string_view line) {
+  if (const std::string report = sanitizer_report_in(line); !report.empty()) {
     programs_.oracles.violate(
         Oracle::kProcess, "a sanitizer reports an error",
-        fmt::format("{} prints {}", to_string(programs_.who(program_.number())),
-                    printable(line.substr(summary, 300))));
+        fmt::format("{} prints {}", to_string(programs_.who(program_.number())), report));
   }
   const auto is_in_line = [&](const std::string& text) { return line.find(text) != line.npos; };
   const std::vector<std::string>& texts = program_.launch().fails_when;

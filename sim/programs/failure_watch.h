@@ -11,6 +11,9 @@
 
 namespace tally::sim {
 
+// Returns the summary of a sanitizer's report that the line has, or "".
+std::string sanitizer_report_in(std::string_view line);
+
 class FailureWatch {
  public:
   FailureWatch(Programs& programs, const Program& program)

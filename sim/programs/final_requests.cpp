@@ -43,7 +43,7 @@ ClientOperation final_read_of(const ClusterSetup& setup, const std::string& key)
 
 class OpenDuties final : public FinalRequests {
  public:
-  OpenDuties(const Programs& programs, const Workload& workload)
+  OpenDuties(Programs& programs, const Workload& workload)
       : programs_(programs), workload_(workload), duties_(open_duties(programs)) {}
 
   std::optional<Next> next(std::optional<size_t> last) override {
@@ -114,7 +114,7 @@ class OpenDuties final : public FinalRequests {
 
 class EachOnce final : public FinalRequests {
  public:
-  EachOnce(const Programs& programs, const Workload& workload)
+  EachOnce(Programs& programs, const Workload& workload)
       : programs_(programs), workload_(workload) {
     const ClusterSetup& setup = programs.setup;
     if (setup.model != nullptr) {
@@ -160,7 +160,7 @@ class EachOnce final : public FinalRequests {
            ended.answer() != "nil";
   }
 
-  const Programs& programs_;
+  Programs& programs_;
   const Workload& workload_;
   std::deque<ClientOperation> waiting_;  // then comes the command
   std::optional<OpenDuties> duties_;     // after that

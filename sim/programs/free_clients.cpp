@@ -61,7 +61,12 @@ class FreeClients final : public ProgramClients {
   void judge(RunResult& result, Story* /*story*/) override {
     result.jepsen_history = history_;
     count_operations(history_, programs_.work.requests);
-    if (programs_.oracles.violation() || programs_.oracles.limit()) return;
+    if (programs_.oracles.has_new_violation() || programs_.oracles.limit()) return;
+    if (programs_.oracles.violation()) {
+      if (has_history())
+        ++programs_.remarks["a known failure ends a run early, so its history is not judged"];
+      return;
+    }
     if (programs_.setup.model != nullptr) judge_history(result);
     run_check(programs_, {history_, history_}, result);
     if (!result.is_ok() || programs_.oracles.violation()) return;

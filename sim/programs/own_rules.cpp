@@ -106,6 +106,9 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   options.on_sdk_line = [&](std::string_view line) {
     read_sdk_line(programs, {Who::kCheck}, line);
   };
+  options.on_crash = [&](const Crash& crash) {
+    ++programs.remarks["the process " + text_of(crash)];
+  };
   Machine machine(std::move(options));
   const std::string error = machine.start(launch->start);
   machine.write_input(history.json);

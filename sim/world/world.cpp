@@ -57,7 +57,6 @@ World::World(const RunSpec& spec)
                .narrator = narrator_,
                .story = story_.get()}) {
   network_.force_noise(spec.noise);
-
   if (narrator_.is_enabled()) {
     oracles_.set_excuse_reader([this](const std::string& text) {
       narrator_.write_line({queue_.now(), {Who::kExcuse}, text});

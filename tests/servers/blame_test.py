@@ -58,6 +58,7 @@ class Liveness(ToyTest):
                                  "liveness: a healed node does not work again")
                 self.assertRegex(self.result["violation"]["message"], words)
                 self.assertLess(self.result["sim_ns"], 2e9)
+                self.assertIn(words[:-1], self.sweep("1..1", "--scenario", "story.txtpb", code=1))
         self.python("time.sleep(3 * IS_RESTARTED); serve(register)",
                     'model: "register" operations: ["read", "write"]', nodes="")
         self.assertIn("do not execute commands", self.outcome(fault("KILL", 400)))

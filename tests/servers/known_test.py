@@ -63,6 +63,12 @@ class Known(ToyTest):
         self.outcome()
         self.assertIn("`check` does not see it", str(self.result["remarks"]))
 
+    def test_a_history_of_free_clients_that_is_not_judged_is_counted(self):
+        self.write("cluster.txtpb", """nodes { count: 1 run: "sleep 0.4" } election_timeout_ms: 100
+            clients { free: true run: "cat" } check: "true" known: "process" """)
+        self.outcome()
+        self.assertIn("its history is not judged", str(self.result["remarks"]))
+
     def test_a_known_wrong_answer_hides_no_rule(self):
         self.write("verdict", '{"broken": "known rule"} {"broken": "new rule"}')
         self.python(LOSSY_LOG,

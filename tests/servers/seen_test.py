@@ -36,6 +36,16 @@ class Crashes(ToyTest):
         self.assertEqual(self.outcome(fault("ACTION", 100, more='action: "a"')), "ok")
         self.assertRegex(str(self.result["remarks"]), "signal 11.*signal 5")
 
+    def test_what_commands_show_gets_a_remark(self):
+        self.shell("echo is up; sleep 99", 'action { name: "a" run: "echo BUG" }',
+                   nodes='fails_when: "BUG"')
+        self.assertEqual(self.outcome(fault("ACTION", 100, more='action: "a"')), "ok")
+        self.assertIn("the action a prints", str(self.result["remarks"]))
+        self.write("check.sh", "sh -c 'kill -SEGV $$'; true")
+        self.write("cluster.txtpb", IDLE + 'check: "sh {here}/check.sh"')
+        self.assertEqual(self.outcome(), "ok")
+        self.assertIn("signal 11", str(self.result["remarks"]))
+
     def test_a_server_must_not_crash_where_it_may_end(self):
         for end, wanted in ("exit 1", "ok"), ("kill -SEGV $$", "process: a process crashes"):
             with self.subTest(end):
@@ -126,6 +136,15 @@ class Doubts(ToyTest):
         restarting("while :; do i=0; while [ $i != 3000 ]; do i=$((i + 1)); done; [ -e f ]; done")
         self.assertIn(f"seed {stuck}: undecided: the run seems stuck",
                       self.sweep(f"{stuck - 1}..{stuck}", "--for", "6s", code=4))
+
+    def test_a_violation_is_not_dropped_when_the_time_ends(self):
+        # Once it is too late, it loops, so the repetition that waits for it never ends.
+        self.shell("""[ -e started ] && sleep 3 && while :; do
+                          i=0; while [ $i != 3000 ]; do i=$((i + 1)); done; [ -e f ]; done
+                      : > started; echo is up; sleep 99""")
+        text = self.sweep("1..1", "--scenario", self.story(fault("KILL", 100)),
+                          "--for", "3s", code=4)
+        self.assertIn("seed 1: undecided: the run has ended with a violation", text)
 
     def test_a_merge_is_never_greener_than_a_part(self):
         for name, command in ("good", "true"), ("bad", "false"):

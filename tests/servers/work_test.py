@@ -4,7 +4,7 @@
 import re
 import unittest
 
-from toys import FAST, IDLE, ToyTest, fault
+from toys import FAST, IDLE, ToyTest, fault, operations
 
 BANK = """request { text: "transfer {key} {key} {small}" } request { text: "balances" }
 check: "true" survives: [PAUSE, KILL]"""
@@ -45,6 +45,16 @@ class Requests(ToyTest):
                                      "failed" if verb == "transfer" and ({refuses}) else "ok")""",
                             BANK.replace('"balances"', '"balances" weight: 2'))
                 self.assertEqual(self.outcome(fault("KILL", 700), duration_ms=900), wanted)
+
+    def test_what_need_not_work_again_is_counted(self):
+        self.python('serve(lambda *words: "ok")', BANK + ' action { name: "a" run: "true" }',
+                    count=2)
+        self.assertEqual(self.outcome(fault("ACTION", 300, more='action: "a"')), "ok")
+        self.assertIn("n2 is not asked again after healing", str(self.result["remarks"]))
+        self.python('serve(lambda verb, *rest: "failed" if rest == ("0",) else "ok")',
+                    'request { text: "ping" } request { text: "pay 1" weight: 0 } check: "true"')
+        self.assertEqual(self.outcome(operations("pay 0", "pay 1") + fault("KILL", 300)), "ok")
+        self.assertIn("'pay' is not asked again after healing", str(self.result["remarks"]))
 
     def test_each_node_must_serve_again(self):
         for is_stuck, wanted in [(False, "ok"),
