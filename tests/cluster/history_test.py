@@ -19,7 +19,9 @@ def inc(cluster, *nodes, by=1):
 
 
 def copy_of(cluster, node):
-    return shutil.copytree(cluster.data(node), cluster.home / f"copy{node}")
+    # A running node may rename its temporary files at any moment.
+    return shutil.copytree(cluster.data(node), cluster.home / f"copy{node}",
+                           ignore=shutil.ignore_patterns("*.new"))
 
 
 def put_back(cluster, node, copy):
@@ -35,6 +37,15 @@ def add(cluster, *nodes):
 
 def wait_until_logged(cluster, node, text):
     wait_for(lambda: text in cluster.log(node)[cluster.log_began[node]:], f"'{text}' of {node}")
+
+
+def wait_for_receipt(cluster, node):
+    """Waits until a peer has the receipt for all that is committed. An answer does not prove that,
+    because the others can commit before this node has synced."""
+    committed = cluster.wait_equal()[0]["applied_index"]
+    wait_for(lambda: cluster.status()[node - 1].get("durable_index", 0) >= committed, "its sync")
+    # A read needs a peer's answer to a new message, which the receipt precedes.
+    cluster.ctl("--timeout-ms", "30000", "get", "hits", peers=through(cluster, node))
 
 
 def grow_and_restore_the_first_node(cluster):
@@ -108,9 +119,11 @@ def test_a_copy_that_lacks_one_increment_is_exposed():
     with Cluster(BIN, flags=FAST) as cluster:
         leader = cluster.wait_leader()
         inc(cluster, leader)
-        cluster.wait_equal()
+        identity_of(cluster)  # a node signs nothing until it has stored its file NODE
+        wait_for_receipt(cluster, leader)
         copy = copy_of(cluster, leader)
         inc(cluster, leader)
+        wait_for_receipt(cluster, leader)
         put_back(cluster, leader, copy)
         cluster.start(leader)
         wait_until_logged(cluster, leader, "older copy")
