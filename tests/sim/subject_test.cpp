@@ -20,6 +20,7 @@
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
 #include "sim/tally/server/server_level.h"
+#include "sim/tally/tally_subject.h"
 #include "tests/sim/trace_lines.h"
 
 namespace tally::sim {
@@ -129,6 +130,7 @@ TEST(Subject, ParametersOfServersChooseTheServerLevel) {
   RunSpec spec;
   EXPECT_THAT(make_run_spec({}, 1, {"level=node", "server.monitor_ms=50"}, spec),
               HasSubstr("server.monitor_ms needs the level 'server'"));
+  set_server_cluster(nullptr);
 }
 
 TEST(Subject, AKindWithTheWeight0IsNeverDrawn) {
