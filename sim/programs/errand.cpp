@@ -44,7 +44,7 @@ void Errand::on_line(std::string_view line) {
   if (trimmed(line).empty() ||
       read_printed_assertion(programs_, programs_.who(program_.number()), line))
     return;
-  const auto is_in_line = [&](const std::string& text) { return line.find(text) != line.npos; };
+  const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
   if (!sanitizer_report_in(line).empty() ||
       std::ranges::any_of(program_.launch().fails_when, is_in_line)) {
     ++programs_.remarks[rules_.name + " prints a sanitizer's report or a text of fails_when"];

@@ -33,7 +33,7 @@ void FailureWatch::on_line(std::string_view line) {
         Oracle::kProcess, "a sanitizer reports an error",
         fmt::format("{} prints {}", to_string(programs_.who(program_.number())), report));
   }
-  const auto is_in_line = [&](const std::string& text) { return line.find(text) != line.npos; };
+  const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
   const std::vector<std::string>& texts = program_.launch().fails_when;
   if (quote_) {
     if (quote_->wants_more() && !trimmed(line).empty()) quote_->add(line);

@@ -172,10 +172,10 @@ Time ProcessHost::continue_errands() {
 void ProcessHost::read_log(std::string_view line) {
   const Launch& launch = program_.launch();
   failures_.on_line(line);
-  if (!life_.has_said_ready && line.find(launch.ready_when) != std::string_view::npos) {
+  if (!life_.has_said_ready && line_has(line, launch.ready_when)) {
     life_.has_said_ready = has_been_up_ = true;
   }
-  if (launch.leads_when.empty() || line.find(launch.leads_when) == std::string_view::npos) return;
+  if (launch.leads_when.empty() || !line_has(line, launch.leads_when)) return;
   life_.election = ++programs_.election_count;
   notes_.push_back({NoteKind::became_leader, kNoNode, life_.election, 0});
 }

@@ -31,6 +31,19 @@ bool is_among(std::string_view word, std::string_view list) {
 
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
 
+// A colour code is ESC, "[", numbers, and "m". gcc and grep follow each with one that ends in "K".
+std::string without_colours(std::string_view line) {
+  std::string plain;
+  for (size_t at = 0; (at = line.find("\x1b[")) != line.npos;) {
+    const size_t end = line.find_first_not_of("0123456789;:", at + 2);
+    if (end == line.npos) break;
+    const bool is_colour = line[end] == 'm' || line[end] == 'K';
+    plain += line.substr(0, is_colour ? at : end);
+    line.remove_prefix(is_colour ? end + 1 : end);
+  }
+  return plain.append(line);
+}
+
 // A path, an address or a quoted name is one word. Each word has a letter.
 std::vector<std::string_view> words_of_line(std::string_view line) {
   std::vector<std::string_view> words;
@@ -75,7 +88,13 @@ std::string shape_of(std::string_view line, bool keeps_quoted) {
 
 }  // namespace
 
+bool line_has(std::string_view line, std::string_view text) {
+  return line.find(text) != line.npos || without_colours(line).find(text) != line.npos;
+}
+
 bool is_error_line(std::string_view line) {
+  const std::string plain = without_colours(line);
+  line = plain;
   // Stack traces are indented, and quote source code. Some logs are indented too, but have dates.
   const bool has_year = trimmed(line).find_first_not_of(kDigitCharacters) == 4;
   if ((line.starts_with(' ') || line.starts_with('\t')) && !has_year) return false;
@@ -96,7 +115,9 @@ bool is_error_line(std::string_view line) {
   return false;
 }
 
-std::string shape_of_line(std::string_view line) { return shape_of(line, /*keeps_quoted=*/false); }
+std::string shape_of_line(std::string_view line) {
+  return shape_of(without_colours(line), /*keeps_quoted=*/false);
+}
 
 bool LogQuote::wants_more() const {
   constexpr size_t kLineCountMax = 3;
@@ -107,9 +128,10 @@ bool LogQuote::wants_more() const {
 }
 
 void LogQuote::add(std::string_view line) {
+  const std::string plain = without_colours(line);
   // Python names the cause after the stack.
-  if (!lines_.empty() && lines_.front().starts_with("Traceback") && line.starts_with(' ')) return;
-  lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  if (!lines_.empty() && lines_.front().starts_with("Traceback") && plain.starts_with(' ')) return;
+  lines_.emplace_back(trimmed(plain).substr(0, kLineBytesMax));
 }
 
 std::string LogQuote::text() const { return printable(fmt::to_string(fmt::join(lines_, " | "))); }
@@ -137,7 +159,7 @@ std::string LogQuote::symptom() const {
 void ProgramLog::add(VirtualTime at, std::string_view line) {
   constexpr size_t kLineCount = 4;
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
-  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  last_lines_.emplace_back(trimmed(without_colours(line)).substr(0, kLineBytesMax));
   if (is_last_open_ && at - errors_.back().first_at > kBurstGap) close_last_error();
   if (is_last_open_) {
     errors_.back().first.add(line);

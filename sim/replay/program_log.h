@@ -13,6 +13,9 @@
 
 namespace tally::sim {
 
+// True if the line contains `text`, as it was printed or without its colour codes.
+bool line_has(std::string_view line, std::string_view text);
+
 // True if a word such as "error" or "cannot" comes before any such as "info" or "warning".
 bool is_error_line(std::string_view line);
 inline bool is_error(const TraceLine& line) { return line.is_log() && is_error_line(line.words); }

@@ -76,6 +76,19 @@ class Crashes(ToyTest):
         self.shell(script, nodes='fails_when: ""')
         self.assertIn("a part of one line", self.sweep("1..1", code=2))
 
+    def test_colours_hide_no_text(self):
+        script = r"printf 'is \033[32mup\n\033[1;31mFATAL\033[0m\033[K: no quorum\n'; sleep 0.2; "
+        self.shell(script + "sleep 99", nodes='fails_when: "FATAL: no"')
+        self.assertEqual(self.outcome(),
+                         "process: a server prints a failure: FATAL: no: FATAL no quorum")
+        self.shell(script + "sleep 99", nodes=r'fails_when: "\033[1;31m"')
+        self.assertIn("a server prints a failure", self.outcome())
+        self.shell(script + "sleep 99", nodes='leads_when: "is up"')
+        self.assertEqual(self.outcome(), "ok")
+        self.assertNotIn("leads_when", str(self.result["remarks"]))
+        self.shell(script + "exit 1")
+        self.assertEqual(self.outcome(), "process: a server does not start: FATAL no quorum")
+
 
 class Assertions(ToyTest):
     def test_they_count_from_any_machine_and_in_any_form(self):
