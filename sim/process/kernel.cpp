@@ -125,6 +125,12 @@ void Kernel::forget_recent_refusals() {
   std::erase_if(first_refusals, [&](const auto& one) { return is_recent(*this, one.second); });
 }
 
+bool Kernel::does_without(const std::string& what) const {
+  const auto first = first_refusals.find(what);
+  return first != first_refusals.end() && !is_recent(*this, first->second) &&
+         refusals_by_command.contains({0, what}) && !lacks.contains(what);
+}
+
 void Kernel::blame_recent_refusals() {
   for (const auto& [what, when] : first_refusals) {
     if (!is_recent(*this, when)) continue;

@@ -190,6 +190,7 @@ struct Kernel {
   // been refused `what`, and has not met a failing disk since, then that counts as a lack.
   int refuse(const std::string& what, int error);
   void blame_recent_refusals();
+  bool does_without(const std::string& what) const;
   // A new start is not to blame for what an earlier one was refused just before its end.
   void forget_recent_refusals();
   // The current process learns that the disk is full or failing.

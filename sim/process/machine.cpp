@@ -248,6 +248,7 @@ bool Machine::is_restless() const {
 
 const std::map<std::string, uint64_t>& Machine::lacks() const { return kernel_->lacks; }
 const std::map<std::string, uint64_t>& Machine::refusals() const { return kernel_->refusals; }
+bool Machine::does_without(const std::string& what) const { return kernel_->does_without(what); }
 const std::string& Machine::breakdown() const { return kernel_->breakdown; }
 
 std::map<std::string, uint64_t> Machine::inputs() const {

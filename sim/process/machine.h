@@ -181,6 +181,8 @@ class Machine {
   // The same for what some real machines lack too, such as "IPv6". Most programs do without.
   // The program and each command count apart, and this has the highest of these counts.
   const std::map<std::string, uint64_t>& refusals() const;
+  // True if the program was refused this, and has gone on.
+  bool does_without(const std::string& what) const;
   // Not empty if the machine cannot go on, for example after a loop that never yields. It then has
   // no processes.
   const std::string& breakdown() const;

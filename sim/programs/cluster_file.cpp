@@ -475,6 +475,7 @@ class ClusterReader {
     const std::string group = fmt::format("nodes[{}]", kinds_[number]);
     enter_machine(number, number + 1);
     Launch launch = launch_of(group, kind, group + ".run", kind.run());
+    launch.kind = kinds_[number];
     launch.first_start = words(group + ".first_start", kind.first_start());
     for (const std::string& word : launch.first_start) {
       refuse(group + ".first_start", real_.show(word));

@@ -26,6 +26,7 @@ struct Launch {
   uint32_t processor_count = 1;
   uint64_t memory_bytes = MachineOptions().memory_bytes;
   // The rest is only for nodes.
+  int kind = 0;  // which `nodes` of the file it comes from
   std::vector<std::string> first_start;
   std::string leads_when;
   std::vector<std::string> fails_when;

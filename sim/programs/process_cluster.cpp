@@ -158,6 +158,17 @@ bool ProcessCluster::is_left_out(const ProcessHost& node) const {
          (asks_all || std::ranges::any_of(programs_.all, has_asked));
 }
 
+// A node may be killed before it has shown that it can, and then fail for another reason. Nodes of
+// its kind show it instead.
+bool ProcessCluster::can_do_without(const Program& program, const std::string& lack) const {
+  if (program.number() >= nodes_.size()) return false;
+  const ProcessHost& failed = *nodes_[program.number()];
+  return failed.start_count() > 1 && std::ranges::any_of(nodes_, [&](const auto& node) {
+           return node->is_like(failed) && node->is_up() &&
+                  node->program().machine().does_without(lack);
+         });
+}
+
 void ProcessCluster::report_lacks() {
   // A program that can do without something asks for it once, or a few times.
   constexpr uint64_t kInsistentCount = 20;
@@ -171,7 +182,9 @@ void ProcessCluster::report_lacks() {
     return false;
   };
   for (const Program* program : programs_.all) {
-    for (const auto& [lack, count] : program->machine().lacks()) add(lack, count);
+    for (const auto& [lack, count] : program->machine().lacks()) {
+      if (!can_do_without(*program, lack)) add(lack, count);
+    }
   }
   std::string insistent;
   for (const auto& node : nodes_) {

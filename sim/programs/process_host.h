@@ -57,6 +57,11 @@ class ProcessHost final : public Host {
   }
 
   const Program& program() const { return program_; }
+  // Returns true if both run the same command of the cluster file.
+  bool is_like(const ProcessHost& other) const {
+    return program_.launch().kind == other.program_.launch().kind &&
+           is_upgraded_ == other.is_upgraded_;
+  }
   bool leads() const { return life_.election != 0 && life_.election == programs_.election_count; }
   // What the node has reported when it last ran, and the same for the trace.
   const std::vector<Note>& last_notes() const { return notes_; }

@@ -32,6 +32,18 @@ class SetUp(ToyTest):
             nodes { count: 1 run: "sh {here}/node.sh" ready_when: "is up" }""")
         self.assertIn("does not start again", self.outcome(fault("KILL", 1, more="duration_ms: 5")))
 
+    def test_a_restart_is_not_blamed_on_what_its_like_do_without(self):
+        self.write("node.py", "import ctypes, os, sys, time\n"
+                              "ctypes.CDLL(None).syscall(239, 0, 0, 0, 0, 0)  # get_mempolicy\n"
+                              "if os.path.exists('id'): sys.exit('error: an empty id')\n"
+                              "open('id', 'w').close(); print('is up')\n"
+                              "while True: time.sleep(0.05)\n")
+        nodes = 'nodes { count: %d run: "python3 -S {here}/node.py" ready_when: "is up" } '
+        for text, wanted in (nodes % 2, "an empty id"), (2 * (nodes % 1), "unsupported"):
+            with self.subTest(wanted):
+                self.write("cluster.txtpb", FAST + text + 'model: "none"')
+                self.assertIn(wanted, self.outcome(fault("KILL", 1, more="duration_ms: 300")))
+
     def test_each_node_that_waits_is_named(self):
         self.shell("[ $1 = 2 ] && echo is up; [ $1 = 1 ] && echo no peers || echo no key; sleep 99",
                    count=4)
