@@ -21,7 +21,11 @@ size_t charge_of(const Parcel& datagram) {
 
 void Sockets::receive_datagrams() {
   SimUdp& udp = kernel_.options.tcp->udp();
-  for (SimUdp::Datagram& one : udp.take(kernel_.options.number)) {
+  const auto is_own_port = [&](uint16_t port) {
+    return std::ranges::any_of(
+        all_, [&](const Socket* one) { return one->has_udp_port() && one->local.port == port; });
+  };
+  for (SimUdp::Datagram& one : udp.take(kernel_.options.number, is_own_port)) {
     const SocketName from{kFirstMachineIp + one.from.ip, one.from.port};
     const SocketName to{kFirstMachineIp + one.to.ip, one.to.port};
     const auto any = std::ranges::find_if(all_, &Socket::has_udp_port);

@@ -215,6 +215,7 @@ void Machine::send_signal(int signal) {
 }
 
 bool Machine::is_running() const { return kernel_->has_program(); }
+bool Machine::has_fixed_port() const { return kernel_->sockets->has_fixed_port(); }
 std::optional<ProgramExit> Machine::exit() const { return kernel_->exit; }
 
 void Machine::write_input(std::string_view bytes) {

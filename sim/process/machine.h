@@ -58,6 +58,8 @@ struct Crash {
 struct MachineOptions {
   uint64_t seed = 0;
   uint32_t number = 0;  // in `tcp`
+  // Tells apart up to 13 machines that have one number, so that they pick different free ports.
+  uint32_t sibling = 0;
   // The names of all machines, by their numbers.
   std::vector<std::string> host_names{};
   SimTcp* tcp = nullptr;
@@ -138,6 +140,8 @@ class Machine {
   // True while a process of the program exists. If the started program exits with 0, its children
   // run on, as a daemon does. Any other end of it ends them too.
   bool is_running() const;
+  // True if a socket has a port whose number its program has chosen.
+  bool has_fixed_port() const;
   // How the program, or else the last process of the daemon, has ended. Not set by kill().
   std::optional<ProgramExit> exit() const;
 

@@ -41,7 +41,9 @@ std::string ip_text(uint32_t ip) {
 }
 
 Sockets::Sockets(Kernel& kernel)
-    : kernel_(kernel), poller_(std::make_unique<TcpPoller>(*kernel.options.tcp)) {}
+    : kernel_(kernel),
+      poller_(std::make_unique<TcpPoller>(*kernel.options.tcp)),
+      port_count_(static_cast<uint16_t>(kernel.options.sibling * 1500)) {}
 Sockets::~Sockets() = default;
 
 void Sockets::poll() {
@@ -53,6 +55,10 @@ void Sockets::poll() {
     if (socket->connect_locally(*socket->knocks_at_)) socket->knocks_at_.reset();
     return !socket->knocks_at_;
   });
+}
+
+bool Sockets::has_fixed_port() const {
+  return std::ranges::any_of(all_, [](const Socket* one) { return one->asked_name_.port != 0; });
 }
 
 std::string Sockets::table(int kind) const {

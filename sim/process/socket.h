@@ -34,6 +34,7 @@ class Sockets {
   void poll();
   // The text of /proc/net/tcp for SOCK_STREAM, and of /proc/net/udp for SOCK_DGRAM.
   std::string table(int kind) const;
+  bool has_fixed_port() const;
   void lose_power() { time_waits_.clear(); }
 
  private:
@@ -49,7 +50,7 @@ class Sockets {
   std::map<TcpSocket, Socket*> by_wire_;
   std::vector<Socket*> knocking_;        // they connect to a full backlog of this machine
   std::map<Claim, int64_t> time_waits_;  // of closed connections, with their ends
-  uint16_t port_count_ = 0;
+  uint16_t port_count_;
 };
 
 class Socket final : public OpenFile, public std::enable_shared_from_this<Socket> {

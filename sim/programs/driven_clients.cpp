@@ -146,6 +146,9 @@ class DrivenClients final : public ProgramClients {
         if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
       }
     }
+    for (Driven& other : all_) {
+      if (other.client == one.client && &other != &one) other.driver->make_way();
+    }
     one.driver->send(call.request);
     call.client = one.client;
     call.status = Call::Status::kUnknown;

@@ -27,6 +27,9 @@ class Driver {
 
   // Gets ready for the first request.
   virtual void boot() {}
+  // Frees the ports that another driver on this machine will need.
+  // REQUIRES: no request is open.
+  virtual void make_way() {}
   // The node that has got the last request, if that is known.
   virtual std::optional<uint32_t> node() const = 0;
   // The earliest time for send().

@@ -24,6 +24,10 @@ class LineDriver final : public Driver {
                  }) {}
 
   void boot() override { program_.start(); }
+  // Any other stays, because its session may hold a lock.
+  void make_way() override {
+    if (program_.machine().has_fixed_port()) kill();
+  }
   // A program may send a request wherever it likes, so only its bytes tell.
   std::optional<uint32_t> node() const override {
     std::vector<uint32_t> reached;
@@ -68,9 +72,7 @@ class LineDriver final : public Driver {
 
   Answer abandon() override {
     is_waiting_ = false;
-    is_being_killed_ = true;
-    program_.machine().kill();
-    is_being_killed_ = false;
+    kill();
     ++programs_.remarks["a client does not answer in time, and is killed and started again"];
     return {Call::Status::kUnknown,
             fmt::format(
@@ -84,6 +86,12 @@ class LineDriver final : public Driver {
     uint64_t sent_bytes;
     uint64_t read_count;
   };
+
+  void kill() {
+    is_being_killed_ = true;
+    program_.machine().kill();
+    is_being_killed_ = false;
+  }
 
   // While the servers start, even a working client may die of a refused connection.
   void check_if_broken() {

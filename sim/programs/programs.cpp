@@ -108,6 +108,8 @@ MachineOptions Program::options(SimDisk* disk) {
   const HostEnv& env = programs_.env;
   MachineOptions chosen{.seed = machine_seed(env.seed, number_),
                         .number = number_,
+                        .sibling = static_cast<uint32_t>(
+                            std::ranges::count(programs_.all, number_, &Program::number)),
                         .tcp = env.tcp,
                         .disk = disk,
                         .has_harsh_disk = env.params.disk().harsh(),

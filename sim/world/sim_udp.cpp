@@ -35,6 +35,17 @@ void SimUdp::refuse(const Datagram& datagram) {
   transmit({datagram.to, datagram.from, datagram.bytes.substr(0, kQuotedBytes), true});
 }
 
+std::vector<SimUdp::Datagram> SimUdp::take(uint32_t machine,
+                                           const std::function<bool(uint16_t)>& is_own_port) {
+  std::vector<Datagram> taken;
+  std::vector<Datagram>& arrived = machines_[machine].arrived;
+  for (Datagram& one : std::exchange(arrived, {})) {
+    std::vector<Datagram>& place = is_own_port(one.to.port) ? taken : arrived;
+    place.push_back(std::move(one));
+  }
+  return taken;
+}
+
 void SimUdp::transmit(const Datagram& datagram) {
   const uint64_t number = kFirstEvent + ++sent_count_;
   if (network_.is_cut(datagram.from.ip, datagram.to.ip)) return;

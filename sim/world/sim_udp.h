@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -36,10 +37,8 @@ class SimUdp {
   void send(const Datagram& datagram);
   // Answers a datagram for which there is no socket.
   void refuse(const Datagram& datagram);
-  // Returns what has arrived at the machine since the last call.
-  std::vector<Datagram> take(uint32_t machine) {
-    return std::exchange(machines_[machine].arrived, {});
-  }
+  // Returns what has arrived at the caller's own ports of the machine since the last call.
+  std::vector<Datagram> take(uint32_t machine, const std::function<bool(uint16_t)>& is_own_port);
 
   // ---- For SimTcp
   static bool owns(const Event& event) { return event.a >= kFirstEvent; }

@@ -67,6 +67,26 @@ class Requests(ToyTest):
                 """, REGISTER, count=2)
                 self.assertEqual(self.outcome(fault("KILL", 300, node=2)), wanted)
 
+    def test_the_last_client_reaches_each_node_whatever_ports_it_uses(self):
+        for start in ("", "link.bind(('', 5000))", "door = socket.create_server(('', 0))",
+                      "door = socket.create_server(('', 5000))"):
+            with self.subTest(start):
+                self.python("""
+                    link = socket.socket(type=socket.SOCK_DGRAM)
+                    link.bind(("", 7000))
+                    print("is up")
+                    while True:
+                        link.sendto(b"ok", link.recvfrom(99)[1])
+                """, BANK, count=3, client=f"""
+                    link = socket.socket(type=socket.SOCK_DGRAM)
+                    {start}
+                    for line in sys.stdin:
+                        link.sendto(b"x", (NODE, 7000))
+                        print(link.recv(99).decode())
+                """)
+                self.assertEqual(self.outcome(fault("PAUSE", 300)), "ok")
+                self.assertNotIn("started again", str(self.result["remarks"]))
+
     def test_where_only_a_leader_serves_a_former_one_must_only_reply(self):
         for rest, wanted in ("0", "ok"), ("999", "liveness: a healed node does not serve again"):
             with self.subTest(rest):
