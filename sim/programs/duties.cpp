@@ -48,6 +48,7 @@ std::vector<Duty> duties_of_kinds(Programs& programs) {
   for (const ClientCall& call : programs.history) {
     const std::string kind = programs.setup.kind_of(call.request);
     if (call.is_answered()) {
+      if (!open.contains(kind) && is_calm(programs, call)) failed_early.erase(kind);
       (is_of_last_client(programs, call) ? done : open).insert(kind);
     } else if (is_calm(programs, call)) {
       failed_early.insert(kind);
@@ -74,6 +75,7 @@ std::optional<Duty> duty_of_node(Programs& programs, size_t reader, bool may_tur
     if (call.node != number) continue;
     const bool has_reply = call.is_answered() || call.is_turned_away;
     if (call.is_answered() && is_of_last_client(programs, call)) return std::nullopt;
+    if (replied_to.empty() && is_calm(programs, call)) has_failed_early = false;
     has_failed_early |= !has_reply && is_calm(programs, call);
     may_turn_away |= call.is_turned_away && is_calm(programs, call);
     if (has_reply) replied_to.insert(programs.setup.kind_of(call.request));

@@ -17,7 +17,8 @@ struct Duty {
 };
 
 // Returns a duty for each kind of request and each node that has worked, but not for the last
-// client. What has failed even before the first fault has no duty, and gets a remark.
+// client. What has failed even before the first fault has no duty, and gets a remark, unless that
+// was only while it warmed up.
 std::vector<Duty> open_duties(Programs& programs);
 
 }  // namespace tally::sim

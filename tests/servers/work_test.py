@@ -46,6 +46,20 @@ class Requests(ToyTest):
                             BANK.replace('"balances"', '"balances" weight: 2'))
                 self.assertEqual(self.outcome(fault("KILL", 700), duration_ms=900), wanted)
 
+    def test_a_failure_while_warming_up_exempts_nothing(self):
+        for part, count, wanted in [("verb == 'transfer'", 1, "does not work again: transfer"),
+                                    ("ID == 2", 2, "does not serve again")]:
+            with self.subTest(part):
+                self.python(f"""
+                    def answer(verb, *rest):
+                        if {part} and (IS_RESTARTED or not values):
+                            values["is warm"] = True
+                            return "unknown"
+                        return "ok"
+                    serve(answer)
+                """, BANK.replace('"balances"', '"balances" weight: 2'), count=count)
+                self.assertIn(wanted, self.outcome(fault("KILL", 700, node=count), duration_ms=900))
+
     def test_what_need_not_work_again_is_counted(self):
         self.python('serve(lambda *words: "ok")', BANK + ' action { name: "a" run: "true" }',
                     count=2)
@@ -53,7 +67,7 @@ class Requests(ToyTest):
         self.assertIn("n2 is not asked again after healing", str(self.result["remarks"]))
         self.python('serve(lambda verb, *rest: "failed" if rest == ("0",) else "ok")',
                     'request { text: "ping" } request { text: "pay 1" weight: 0 } check: "true"')
-        self.assertEqual(self.outcome(operations("pay 0", "pay 1") + fault("KILL", 300)), "ok")
+        self.assertEqual(self.outcome(operations("pay 1", "pay 0") + fault("KILL", 300)), "ok")
         self.assertIn("'pay' is not asked again after healing", str(self.result["remarks"]))
 
     def test_each_node_must_serve_again(self):
