@@ -419,8 +419,13 @@ PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
 PlainFile::~PlainFile() {
   CHECK(inode->open_count > 0);
   --inode->open_count;
-  if (!sdk_line_.empty() && kernel_.options.on_sdk_line) kernel_.options.on_sdk_line(sdk_line_);
+  flush_line();
   kernel_.volume.record_close(inode);
+}
+
+void PlainFile::flush_line() {
+  if (sdk_line_.empty() || !kernel_.options.on_sdk_line) return;
+  kernel_.options.on_sdk_line(std::exchange(sdk_line_, {}));
 }
 
 std::string PlainFile::read_at(uint64_t at, size_t count_max) const {

@@ -88,6 +88,7 @@ class PlainFile final : public OpenFile {
   ~PlainFile() override;
   int64_t read(size_t count_max, std::string& out) override;
   int64_t write(std::string_view bytes) override;
+  void flush_line() override;
   size_t readable_bytes() const override { return inode->size - std::min(offset, inode->size); }
   std::string read_at(uint64_t at, size_t count_max) const;
   size_t write_at(uint64_t at, std::string_view bytes);

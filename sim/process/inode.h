@@ -129,6 +129,8 @@ class OpenFile {
   // These return a count of bytes, or a negative errno. `out` must be empty.
   virtual int64_t read(size_t /*count_max*/, std::string& /*out*/) { return -EINVAL; }
   virtual int64_t write(std::string_view /*bytes*/) { return -EINVAL; }
+  // If the simulator reads this file by lines, passes on one that has no end yet.
+  virtual void flush_line() {}
   virtual size_t readable_bytes() const { return 0; }
   // The bits of poll().
   virtual uint32_t events() { return POLLIN | POLLOUT; }

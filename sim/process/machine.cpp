@@ -20,7 +20,8 @@ class LineOutput final : public OpenFile {
  public:
   LineOutput(const Kernel& kernel, int command, int number)
       : OpenFile(O_WRONLY), kernel_(kernel), command_(command), number_(number) {}
-  ~LineOutput() override {
+  ~LineOutput() override { flush_line(); }
+  void flush_line() override {
     if (!line_.empty()) end_line();
   }
   int64_t write(std::string_view bytes) override {
@@ -226,6 +227,12 @@ void Machine::close_input() {
   if (!kernel_->input) return;
   kernel_->input->writer_count = 0;
   ++kernel_->input->reader_edges;
+}
+
+void Machine::flush_lines() {
+  for (const auto& [pid, process] : kernel_->processes) {
+    for (const auto& [number, descriptor] : process->descriptors) descriptor.file->flush_line();
+  }
 }
 
 void Machine::stall_thread(uint64_t choice) { kernel_->calls_until_stall = 1 + choice % 32; }

@@ -164,6 +164,8 @@ class Machine {
   // The started program reads these bytes from the descriptor 0.
   void write_input(std::string_view bytes);
   void close_input();
+  // Passes the lines that have no end yet to the callbacks.
+  void flush_lines();
 
   // One of the threads that make the next calls stops there, until release_threads() or kill().
   // `choice` is any random number.

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/programs/program_data.h"
@@ -75,6 +77,13 @@ bool read_assertion(Programs& programs, Who who, const Datum& assertion) {
   return true;
 }
 
+// A kill or the end of the run can leave half a line. But a whole one may hide a false assertion.
+bool may_be_cut_short(const Programs& programs, std::string_view line) {
+  return (programs.faults.has_begun() || programs.reads_half_lines) && line.starts_with('{') &&
+         !line.ends_with("}}") && !line.ends_with('{') &&
+         std::ranges::count(line, '{') > std::ranges::count(line, '}');
+}
+
 }  // namespace
 
 bool read_sdk_line(Programs& programs, Who who, std::string_view line) {
@@ -82,9 +91,8 @@ bool read_sdk_line(Programs& programs, Who who, std::string_view line) {
   const std::optional<Datum> object = object_in(line);
   const Datum* assertion = object ? object->find("antithesis_assert") : nullptr;
   if (!object || (assertion != nullptr && !read_assertion(programs, who, *assertion))) {
-    // A program that is killed can leave half a line. But a whole one may hide a false assertion.
     if (line.find("antithesis_assert") != std::string_view::npos &&
-        (object || trimmed(line).ends_with("}}") || !programs.faults.has_begun())) {
+        (object || !may_be_cut_short(programs, trimmed(line)))) {
       programs.oracles.give_up(
           fmt::format("{} reports an assertion that is no JSON, or lacks a known assert_type, or a "
                       "condition of true or false: {}",
@@ -104,11 +112,14 @@ bool read_sdk_line(Programs& programs, Who who, std::string_view line) {
 }
 
 bool read_printed_assertion(Programs& programs, Who who, std::string_view line) {
-  line = trimmed(line);
-  if (!line.starts_with('{') || !trimmed(line.substr(1)).starts_with("\"antithesis_assert\""))
-    return false;
-  read_sdk_line(programs, who, line);
-  return true;
+  constexpr std::string_view kKey = "\"antithesis_assert\"";
+  if (!line_has(line, kKey)) return false;
+  const std::string plain = without_colours(line);
+  line = trimmed(plain);
+  // A logger may put its own words first.
+  const size_t brace = line.rfind('{', line.find(kKey));
+  read_sdk_line(programs, who, brace == line.npos ? line : line.substr(brace));
+  return brace == 0;
 }
 
 }  // namespace tally::sim

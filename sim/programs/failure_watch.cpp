@@ -18,9 +18,24 @@ std::string both(const std::string& first, const std::string& second) {
   return second.empty() ? first : with_symptom(first, second);
 }
 
+// gcc's UndefinedBehaviorSanitizer prints no summary, but only "FILE:LINE:COLUMN: runtime error: ".
+bool reports_undefined_behaviour(std::string_view line) {
+  size_t end = line.find(": runtime error: ");
+  for (int i = 0; i < 2; ++i) {
+    if (end == line.npos) return false;
+    end = line.substr(0, end).find_last_not_of("0123456789");
+    if (end == line.npos || line[end] != ':') return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 std::string sanitizer_report_in(std::string_view line) {
+  const std::string plain = without_colours(line);
+  line = plain;
+  if (line == "WARNING: DATA RACE" || reports_undefined_behaviour(line))
+    return printable(line.substr(0, 300));
   const size_t summary = line.find("SUMMARY: ");
   if (summary == line.npos || line.substr(summary + 9, 28).find("Sanitizer: ") == line.npos)
     return {};

@@ -243,6 +243,9 @@ void ProcessCluster::add_remarks() {
 
 void ProcessCluster::finish(Digest& /*digest*/) {
   RunResult& result = run_.result;
+  programs_.reads_half_lines = true;
+  for (Program* program : programs_.all) program->machine().flush_lines();
+  programs_.reads_half_lines = false;
   for (const auto& node : nodes_) node->finish();
   // Until now, a second violation was most likely a consequence of the first.
   programs_.oracles.set_known_failures(programs_.setup.known_failures);

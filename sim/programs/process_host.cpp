@@ -172,6 +172,7 @@ Time ProcessHost::continue_errands() {
 void ProcessHost::read_log(std::string_view line) {
   const Launch& launch = program_.launch();
   failures_.on_line(line);
+  if (programs_.reads_half_lines) return;
   if (!life_.has_said_ready && line_has(line, launch.ready_when)) {
     life_.has_said_ready = has_been_up_ = true;
   }

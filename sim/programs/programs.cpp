@@ -159,6 +159,7 @@ void Program::on_line(int descriptor, std::string_view line) {
                                             to_string(programs_.who(number_)),
                                             fit_for_verdict(line)));
     }
+    if (programs_.reads_half_lines) return;  // that is no answer
   }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
   log_.add(programs_.now(), line);

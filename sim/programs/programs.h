@@ -47,6 +47,7 @@ struct Programs {
   Properties properties = {};
   bool has_seen_sdk = false;
   bool is_setup_complete = false;  // as a program has said through Antithesis's SDK
+  bool reads_half_lines = false;   // which the end of the run has cut short
 
   VirtualTime now() const { return env.queue.now(); }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }

@@ -31,19 +31,6 @@ bool is_among(std::string_view word, std::string_view list) {
 
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
 
-// A colour code is ESC, "[", numbers, and "m". gcc and grep follow each with one that ends in "K".
-std::string without_colours(std::string_view line) {
-  std::string plain;
-  for (size_t at = 0; (at = line.find("\x1b[")) != line.npos;) {
-    const size_t end = line.find_first_not_of("0123456789;:", at + 2);
-    if (end == line.npos) break;
-    const bool is_colour = line[end] == 'm' || line[end] == 'K';
-    plain += line.substr(0, is_colour ? at : end);
-    line.remove_prefix(is_colour ? end + 1 : end);
-  }
-  return plain.append(line);
-}
-
 // A path, an address or a quoted name is one word. Each word has a letter.
 std::vector<std::string_view> words_of_line(std::string_view line) {
   std::vector<std::string_view> words;
@@ -87,6 +74,19 @@ std::string shape_of(std::string_view line, bool keeps_quoted) {
 }
 
 }  // namespace
+
+// A colour code is ESC, "[", numbers, and "m". gcc adds one that ends in "K", and tput "ESC ( B".
+std::string without_colours(std::string_view line) {
+  std::string plain;
+  for (size_t at = 0; (at = line.find('\x1b')) != line.npos;) {
+    const size_t end = line.find_first_not_of("0123456789;:", at + 2);
+    if (end == line.npos) break;
+    const bool is_colour = is_among(std::string{line[at + 1], line[end]}, " [m [K (B ");
+    plain += line.substr(0, is_colour ? at : at + 1);
+    line.remove_prefix((is_colour ? end : at) + 1);
+  }
+  return plain.append(line);
+}
 
 bool line_has(std::string_view line, std::string_view text) {
   return line.find(text) != line.npos || without_colours(line).find(text) != line.npos;

@@ -77,7 +77,8 @@ class Crashes(ToyTest):
         self.assertIn("a part of one line", self.sweep("1..1", code=2))
 
     def test_colours_hide_no_text(self):
-        script = r"printf 'is \033[32mup\n\033[1;31mFATAL\033[0m\033[K: no quorum\n'; sleep 0.2; "
+        script = r"printf 'is \033[32mup\n\033[1;31mFATAL\033(B\033[m\033[K: no quorum\n'; "
+        script += "sleep 0.2; "
         self.shell(script + "sleep 99", nodes='fails_when: "FATAL: no"')
         self.assertEqual(self.outcome(),
                          "process: a server prints a failure: FATAL: no: FATAL no quorum")
@@ -88,6 +89,24 @@ class Crashes(ToyTest):
         self.assertNotIn("leads_when", str(self.result["remarks"]))
         self.shell(script + "exit 1")
         self.assertEqual(self.outcome(), "process: a server does not start: FATAL no quorum")
+
+    def test_a_last_line_needs_no_end(self):
+        for text, place, wanted in [("BUG", "", "process: a server prints a failure: BUG"),
+                                    (FALSE, "", "assertion: it grows"),
+                                    (FALSE, "$ANTITHESIS_SDK_LOCAL_OUTPUT", "assertion: it grows"),
+                                    (FALSE[:50], "", "ok")]:
+            with self.subTest(text + place):
+                self.shell(f"echo is up; exec {place and '>>' + place}; printf '{text}'; sleep 99",
+                           nodes='fails_when: "BUG"')
+                self.assertEqual(self.outcome(), wanted)
+
+    def test_a_sanitizer_needs_no_summary(self):
+        for line, wanted in [("a.c:3:5: runtime error: signed integer overflow", "a sanitizer"),
+                             ("WARNING: DATA RACE", "a sanitizer"),
+                             ("serving 127.1.0.2:41000: runtime error: bad script", "ok")]:
+            with self.subTest(line):
+                self.shell(f"echo is up; echo '{line}'; sleep 99")
+                self.assertIn(wanted, self.outcome())
 
 
 class Assertions(ToyTest):
@@ -100,6 +119,18 @@ class Assertions(ToyTest):
                 self.assertEqual(self.outcome(), "assertion: it grows")
         self.shell("echo is up; cat /cluster/line >&2; sleep 99")
         self.assertEqual(self.outcome(), "assertion: it grows")
+
+    def test_a_logger_does_not_hide_them(self):
+        self.shell("echo is up; sleep 0.3; cat /cluster/line; sleep 99")
+        for text, wanted in [("INFO {n1} " + FALSE, "assertion: it grows"),
+                             (f"\033[31m{FALSE}\033[0m", "assertion: it grows"),
+                             ("INFO " + FALSE.replace("false", "true"), "ok"),
+                             (FALSE + " (main.c)", "unsupported"),
+                             (FALSE.replace(": {", ": {\n"), "unsupported"),
+                             (json.dumps(json.loads(FALSE), indent=1), "unsupported")]:
+            with self.subTest(text):
+                self.write("line", text + "\n")
+                self.assertEqual(self.outcome(fault("PAUSE", 100)), wanted)
 
     def test_the_environment_cannot_send_them_elsewhere(self):
         self.shell(f"echo is up; echo '{FALSE}' >> $ANTITHESIS_OUTPUT_DIR/sdk.jsonl; sleep 99",
