@@ -45,7 +45,7 @@ std::string sanitizer_report_in(std::string_view line) {
 void FailureWatch::on_line(std::string_view line) {
   if (const std::string report = sanitizer_report_in(line); !report.empty()) {
     programs_.oracles.violate(
-        Oracle::kProcess, "a sanitizer reports an error",
+        Oracle::kProcess, both("a sanitizer reports an error", LogQuote(report).symptom()),
         fmt::format("{} prints {}", to_string(programs_.who(program_.number())), report));
   }
   const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };

@@ -221,16 +221,16 @@ void ProcessCluster::on_deadline() {
   }
   const ClusterSetup& setup = programs_.setup;
   std::string why = complaints();
+  const auto first = std::ranges::find_if(nodes_, [&](const auto& one) { return waits_for(*one); });
+  const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (phase_ == Phase::kRejoin) {
     return programs_.oracles.violate(
-        Oracle::kLiveness, "a healed node does not work again",
+        Oracle::kLiveness, with_symptom("a healed node does not work again", symptom),
         fmt::format("{} ms (recovers_within_ms) after the last fault, {}",
                     setup.recovers_within / ms(1), why));
   }
   why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
                     (setup.starts_within + setup.recovers_within) / ms(1), why);
-  const auto first = std::ranges::find_if(nodes_, [&](const auto& one) { return waits_for(*one); });
-  const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (run_.faults.has_begun()) {
     return programs_.oracles.violate(
         Oracle::kLiveness, with_symptom("faults in its first start stop the cluster", symptom),

@@ -58,6 +58,24 @@ std::string_view source_line_in(std::string_view line) {
   return {};
 }
 
+// Returns the first path below /data, with "*" for each name that has a digit, or else "".
+std::string data_file_in(std::string_view line) {
+  for (std::string_view word : words_of_line(line)) {
+    if (word.end() == line.end() && line.size() == kLineBytesMax) break;  // it may be cut
+    word.remove_prefix(word.find_first_not_of("'`"));
+    word = word.substr(0, word.find_first_of("'`"));
+    if (!word.starts_with("/data/")) continue;
+    std::string path;
+    while (!word.empty()) {
+      const std::string_view name = word.substr(0, word.find('/', 1));
+      path += name.find_first_of(kDigitCharacters) == name.npos ? name : "/*";
+      word.remove_prefix(name.size());
+    }
+    return path;
+  }
+  return {};
+}
+
 std::string shape_of(std::string_view line, bool keeps_quoted) {
   std::string shape;
   for (std::string_view word : words_of_line(line)) {
@@ -136,7 +154,7 @@ void LogQuote::add(std::string_view line) {
 
 std::string LogQuote::text() const { return printable(fmt::to_string(fmt::join(lines_, " | "))); }
 
-std::string LogQuote::symptom() const {
+std::string LogQuote::shape() const {
   // A later word may have been cut, at a place that depends on the numbers before it.
   constexpr int kWordCountMax = 14;
   std::string all;
@@ -149,11 +167,21 @@ std::string LogQuote::symptom() const {
     if (!shape.empty()) all.append(all.empty() ? "" : ": ").append(shape);
   }
   // Many a panic has no words of its own, such as that of Rust's unwrap().
-  for (size_t i = 0; i < lines_.size() && lines_.size() > 1; ++i) {
+  const bool needs_line = lines_.size() > 1 || line_has(lines_.front(), "panicked at");
+  for (size_t i = 0; i < lines_.size() && needs_line; ++i) {
     const std::string_view number = source_line_in(lines_[i]);
     if (!number.empty()) return printable(fmt::format("{}: line {}", all, number));
   }
   return printable(all);
+}
+
+std::string LogQuote::symptom() const {
+  std::string all = shape();
+  for (const std::string& line : lines_) {
+    const std::string file = data_file_in(line);
+    if (!file.empty()) return all.append(all.empty() ? "" : ": ").append(printable(file));
+  }
+  return all;
 }
 
 void ProgramLog::add(VirtualTime at, std::string_view line) {
@@ -173,7 +201,7 @@ void ProgramLog::add(VirtualTime at, std::string_view line) {
 void ProgramLog::close_last_error() {
   if (!std::exchange(is_last_open_, false)) return;
   const auto [found, is_new] =
-      positions_.try_emplace(errors_.back().first.symptom(), errors_.size() - 1);
+      positions_.try_emplace(errors_.back().first.shape(), errors_.size() - 1);
   if (is_new) return;
   Error& earlier = errors_[found->second];
   earlier.was_survived |= errors_.back().first_at - earlier.first_at > kBurstGap;

@@ -35,6 +35,8 @@ class LogQuote {
 
   std::string text() const;
   // The shapes of the lines, cut short.
+  std::string shape() const;
+  // The same, and the file on the disk that they name.
   std::string symptom() const;
 
  private:
@@ -55,7 +57,7 @@ class ProgramLog {
   std::string symptom(VirtualTime since) const;
 
  private:
-  // All errors with one symptom.
+  // All errors with one shape.
   struct Error {
     LogQuote first;
     VirtualTime first_at;
@@ -67,7 +69,7 @@ class ProgramLog {
 
   std::deque<std::string> last_lines_;
   std::vector<Error> errors_;                // oldest first
-  std::map<std::string, size_t> positions_;  // in errors_, by symptom
+  std::map<std::string, size_t> positions_;  // in errors_, by shape
   bool is_last_open_ = false;  // the last error may get more lines, and is not in positions_
 };
 

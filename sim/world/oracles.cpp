@@ -11,8 +11,13 @@ std::string fingerprint(const Violation& violation) {
 }
 
 const std::string* known_as(const std::vector<std::string>& texts, const Violation& violation) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
   for (const std::string& text : texts) {
-    if (fingerprint(violation).find(text) != std::string::npos) return &text;
+    const std::string whole = fingerprint(violation);
+    for (size_t at = whole.find(text); at != whole.npos; at = whole.find(text, at + 1)) {
+      const size_t end = at + text.size();
+      if (!is_digit(whole[end]) || !is_digit(whole[end - 1])) return &text;
+    }
   }
   return nullptr;
 }

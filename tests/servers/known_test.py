@@ -41,6 +41,22 @@ class Known(ToyTest):
         self.fragile(known, flaw="kill -SEGV $$")
         self.assertIn("a process crashes", self.sweep("1..12", code=1))
 
+    def test_the_printed_line_hides_no_similar_failure(self):
+        def sweep(failure, known, code):
+            self.shell(f"if [ -e f ]; then {failure}; fi; : > f; echo is up; sleep 99", known)
+            return self.sweep("1..1", "--scenario", self.story(fault("KILL", 100)), code=code)
+
+        for form, one, same, other in [
+                ("exit %s", "1", "1", "101"),
+                ("echo panicked at None, a.rs:%s; exit 1", "10:5", "10:7", "105:5"),
+                ("echo cannot open /data/%s; exit 1", "wal/1a.log", "wal/27.log", "id"),
+                ("echo SUMMARY: AddressSanitizer: %s", "SEGV 0x1 in f", "SEGV 0x2 in f", "leak"),
+                ("echo error: %s; sleep 99", "entry 1 is bad", "entry 2 is bad", "lock held")]:
+            with self.subTest(form):
+                known = re.search("to set it aside: (.*)", sweep(form % one, "", 1))[1]
+                self.assertIn(", 1 known", sweep(form % same, known, 4))
+                sweep(form % other, known, 1)
+
     def test_a_sweep_of_nothing_but_known_failures_is_vacuous(self):
         self.shell("echo is up; sleep 0.1; exit 1", 'known: "process"')
         self.assertIn("every run has ended with a known failure", self.sweep("1..3", code=4))
