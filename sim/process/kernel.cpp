@@ -107,6 +107,7 @@ void Kernel::lack(const std::string& what, int error) {
 int Kernel::refuse(const std::string& what, int error) {
   const int command = current != nullptr ? current->process->command : 0;
   refusals[what] = std::max(refusals[what], ++refusals_by_command[{command, what}]);
+  if (command == 0) refusal_errors[what] = error;
   first_refusals.try_emplace(what, Moment{call_count, now_ns(), disk_trouble_count});
   return -error;
 }
@@ -128,7 +129,7 @@ void Kernel::forget_recent_refusals() {
 bool Kernel::does_without(const std::string& what) const {
   const auto first = first_refusals.find(what);
   return first != first_refusals.end() && !is_recent(*this, first->second) &&
-         refusals_by_command.contains({0, what}) && !lacks.contains(what);
+         refusal_errors.contains(what) && !lacks.contains(what);
 }
 
 void Kernel::blame_recent_refusals() {

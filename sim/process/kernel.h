@@ -267,6 +267,7 @@ struct Kernel {
   };
   std::map<std::string, Moment> first_refusals;
   std::map<std::string, uint64_t> refusals;
+  std::map<std::string, int> refusal_errors;  // of the program, and not of commands
   std::map<std::pair<int, std::string>, uint64_t> refusals_by_command;
   std::string breakdown;
 };

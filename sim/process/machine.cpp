@@ -259,6 +259,17 @@ const std::map<std::string, uint64_t>& Machine::refusals() const { return kernel
 bool Machine::does_without(const std::string& what) const { return kernel_->does_without(what); }
 const std::string& Machine::breakdown() const { return kernel_->breakdown; }
 
+std::vector<std::string> Machine::refusals_quoted_in(std::string_view text) const {
+  std::vector<std::string> quoted;
+  for (const auto& [what, error] : kernel_->refusal_errors) {
+    // Other errors, such as EINVAL, have many causes. Go begins each text with a small letter.
+    const bool means_lack = error == ENOSYS || error == ENOTSUP || error == EAFNOSUPPORT ||
+                            error == EPROTONOSUPPORT || error == ENOPROTOOPT;
+    if (means_lack && text.find(std::strerror(error) + 1) != text.npos) quoted.push_back(what);
+  }
+  return quoted;
+}
+
 std::map<std::string, uint64_t> Machine::inputs() const {
   std::map<std::string, uint64_t> all = kernel_->files.inputs();
   all["the processor"] = os::processor_hash();

@@ -187,6 +187,8 @@ class Machine {
   // The same for what some real machines lack too, such as "IPv6". Most programs do without.
   // The program and each command count apart, and this has the highest of these counts.
   const std::map<std::string, uint64_t>& refusals() const;
+  // Those of the program whose error, such as "Operation not supported", the text quotes.
+  std::vector<std::string> refusals_quoted_in(std::string_view text) const;
   // True if the program was refused this, and has gone on.
   bool does_without(const std::string& what) const;
   // Not empty if the machine cannot go on, for example after a loop that never yields. It then has

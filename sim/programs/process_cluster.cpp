@@ -158,6 +158,15 @@ bool ProcessCluster::is_left_out(const ProcessHost& node) const {
          (asks_all || std::ranges::any_of(programs_.all, has_asked));
 }
 
+// Returns true if the run ends because this node has ended, or does not come up.
+bool ProcessCluster::has_failed(const ProcessHost& node) const {
+  const std::optional<Violation>& violation = programs_.oracles.violation();
+  if (!violation) return false;
+  if (violation->oracle == Oracle::kProcess) return node.program().machine().exit().has_value();
+  return (violation->oracle == Oracle::kSetup || violation->oracle == Oracle::kLiveness) &&
+         !node.is_up();
+}
+
 // A node may be killed before it has shown that it can, and then fail for another reason. Nodes of
 // its kind show it instead.
 bool ProcessCluster::can_do_without(const Program& program, const std::string& lack) const {
@@ -188,6 +197,10 @@ void ProcessCluster::report_lacks() {
   }
   std::string insistent;
   for (const auto& node : nodes_) {
+    const Program& program = node->program();
+    for (const std::string& lack : program.machine().refusals_quoted_in(program.last_complaint())) {
+      if (has_failed(*node) && !can_do_without(program, lack)) add(lack, 1);
+    }
     bool insists = false;
     for (const auto& [lack, count] : node->program().machine().refusals()) {
       if (count >= kInsistentCount && is_left_out(*node)) insists |= add(lack, count);

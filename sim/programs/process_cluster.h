@@ -73,6 +73,7 @@ class ProcessCluster final : public Cluster {
   void run_setup();
 
   bool is_left_out(const ProcessHost& node) const;
+  bool has_failed(const ProcessHost& node) const;
   bool can_do_without(const Program& program, const std::string& lack) const;
   void report_lacks();
   void add_remarks();

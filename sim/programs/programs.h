@@ -96,6 +96,7 @@ class Program {
   std::string exit_text() const;
   // See ProgramLog.
   std::string last_words() const { return log_.last_words(end_began_at()); }
+  std::string last_complaint() const { return log_.last_complaint(end_began_at()); }
   // What tells this exit from others, in words that other runs share.
   std::string symptom() const;
   const ProgramLog& log() const { return log_; }

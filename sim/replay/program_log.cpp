@@ -234,6 +234,11 @@ std::string ProgramLog::last_words(VirtualTime since) const {
   return printable(fmt::format(". Its last lines: {}", fmt::join(last_lines_, " | ")));
 }
 
+std::string ProgramLog::last_complaint(VirtualTime since) const {
+  if (const Error* error = first_error(since)) return error->first.text();
+  return !last_lines_.empty() && is_error_line(last_lines_.back()) ? last_lines_.back() : "";
+}
+
 std::string ProgramLog::symptom(VirtualTime since) const {
   const Error* error = first_error(since);
   return error != nullptr ? error->first.symptom() : "";

@@ -53,6 +53,8 @@ class ProgramLog {
   // The first error of a burst that lasts at least until `since`, or else the last lines, to be
   // appended to a sentence.
   std::string last_words(VirtualTime since) const;
+  // That first error itself, or else the last line if it is an error, or else "".
+  std::string last_complaint(VirtualTime since) const;
   // The symptom of that first error, or "" if there is none.
   std::string symptom(VirtualTime since) const;
 

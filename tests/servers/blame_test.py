@@ -44,6 +44,20 @@ class SetUp(ToyTest):
                 self.write("cluster.txtpb", FAST + text + 'model: "none"')
                 self.assertIn(wanted, self.outcome(fault("KILL", 1, more="duration_ms: 300")))
 
+    def test_a_server_that_complains_of_a_refusal_is_not_accused(self):
+        for end, wanted in [("sys.exit(1)", "unsupported"), ("time.sleep(99)", "unsupported"),
+                            ("sys.exit('fatal: no log')", "fatal no log")]:
+            with self.subTest(end):
+                self.python(f"""
+                    try:
+                        os.setxattr(".", "user.a", b"1")
+                    except OSError as error:
+                        print("cannot mark the disk:", error)
+                    time.sleep(0.5)
+                    {end}
+                """, 'model: "register"')
+                self.assertIn(wanted, self.outcome())
+
     def test_each_node_that_waits_is_named(self):
         self.shell("[ $1 = 2 ] && echo is up; [ $1 = 1 ] && echo no peers || echo no key; sleep 99",
                    count=4)
