@@ -227,6 +227,7 @@ std::string ProcessHost::symptom() const {
   if (preparing_) return preparing_->symptom();
   if (is_up() && probe_) return probe_->symptom();
   if (!has_node()) return program_.symptom();
+  if (life_.was_asked_to_stop) return "it does not end after SIGTERM";
   const std::string error = program_.log().symptom(life_.started_at);
   return error.empty() ? "a node is not up" : error;
 }

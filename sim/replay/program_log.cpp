@@ -71,7 +71,7 @@ std::string data_file_in(std::string_view line) {
       path += name.find_first_of(kDigitCharacters) == name.npos ? name : "/*";
       word.remove_prefix(name.size());
     }
-    return path;
+    if (path != "/data/*") return path;
   }
   return {};
 }

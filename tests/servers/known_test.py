@@ -123,6 +123,10 @@ class Fingerprints(ToyTest):
             expect = f'expect {{ violation: "process" clause: "{clause}" }}'
             self.assertIn(wanted, self.outcome(expect))
 
+    def test_a_node_that_does_not_stop_is_not_named_by_an_old_error(self):
+        self.shell("trap '' TERM; echo cannot use huge pages; echo is up; sleep 99")
+        self.assertRegex(self.outcome(fault("STOP", 100)), ": it does not end after SIGTERM$")
+
     def test_two_failed_set_ups_differ(self):
         found = set()
         for error in "no such table", "access denied":
