@@ -50,7 +50,7 @@ void Errand::on_line(std::string_view line) {
     ++programs_.remarks[rules_.name + " prints a sanitizer's report or a text of fails_when"];
   }
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
-  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
+  last_lines_.emplace_back(trimmed(without_colours(line)).substr(0, kLineBytesMax));
   if (programs_.narrator == nullptr || !rules_.shows_output) return;
   programs_.narrator->write_log(programs_.now(), programs_.who(program_.number()),
                                 fmt::format("{}: {}", rules_.name, line));

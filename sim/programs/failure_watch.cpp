@@ -51,9 +51,9 @@ void FailureWatch::on_line(std::string_view line) {
   const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
   const std::vector<std::string>& texts = program_.launch().fails_when;
   if (quote_) {
-    if (quote_->wants_more() && !trimmed(line).empty()) quote_->add(line);
+    if (quote_->wants_more() && !trimmed(line).empty()) quote_->add(without_colours(line));
   } else if (const auto text = std::ranges::find_if(texts, is_in_line); text != texts.end()) {
-    quote_.emplace(line);
+    quote_.emplace(without_colours(line));
     matched_ = printable(*text);
     seen_at_ = seen_at_.value_or(programs_.now());
   }

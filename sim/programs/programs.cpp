@@ -9,6 +9,7 @@
 #include "core/draw.h"
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/plan/failure_id.h"
 #include "sim/plan/streams.h"
 #include "sim/programs/assertions.h"
 #include "sim/programs/own_rules.h"
@@ -162,14 +163,16 @@ void Program::on_line(int descriptor, std::string_view line) {
     if (programs_.reads_half_lines) return;  // that is no answer
   }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
-  log_.add(programs_.now(), line);
+  log_.add(programs_.now(), without_colours(line));
+  coloured_log_.add(programs_.now(), line);
   if (programs_.narrator == nullptr) return;
   programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
 }
 
 bool Program::start(const ProgramStart& command) {
-  if (machine_.exit()) log_ = {};
+  if (machine_.exit()) log_ = coloured_log_ = {};
   log_.note_restart();
+  coloured_log_.note_restart();
   const std::string error = machine_.start(command);
   if (!error.empty()) programs_.oracles.give_up("a program cannot be loaded: " + error);
   return error.empty();
@@ -208,7 +211,10 @@ VirtualTime Program::end_began_at() const {
 std::string Program::symptom() const {
   if (machine_.exit() && machine_.exit()->is_out_of_memory) return exit_text();
   const std::string error = log_.symptom(end_began_at());
-  return error.empty() ? exit_text() : error;
+  // Stored scenarios and capsules expect this part first, even if colours have hidden the error.
+  std::string first = coloured_log_.symptom(end_began_at());
+  if (first.empty()) first = exit_text();
+  return error.empty() || error == first ? first : with_symptom(first, error);
 }
 
 VirtualTime run_client(Program& program, VirtualTime now) {

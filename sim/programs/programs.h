@@ -120,6 +120,7 @@ class Program {
   std::function<void()> setup_listener_;
   std::function<bool(const Crash&)> crash_listener_;
   ProgramLog log_;
+  ProgramLog coloured_log_;  // the same lines with their colour codes
   Recorder recorder_{programs_, number_};
   Machine machine_;
 };

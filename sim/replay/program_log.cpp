@@ -111,8 +111,6 @@ bool line_has(std::string_view line, std::string_view text) {
 }
 
 bool is_error_line(std::string_view line) {
-  const std::string plain = without_colours(line);
-  line = plain;
   // Stack traces are indented, and quote source code. Some logs are indented too, but have dates.
   const bool has_year = trimmed(line).find_first_not_of(kDigitCharacters) == 4;
   if ((line.starts_with(' ') || line.starts_with('\t')) && !has_year) return false;
@@ -146,10 +144,9 @@ bool LogQuote::wants_more() const {
 }
 
 void LogQuote::add(std::string_view line) {
-  const std::string plain = without_colours(line);
   // Python names the cause after the stack.
-  if (!lines_.empty() && lines_.front().starts_with("Traceback") && plain.starts_with(' ')) return;
-  lines_.emplace_back(trimmed(plain).substr(0, kLineBytesMax));
+  if (!lines_.empty() && lines_.front().starts_with("Traceback") && line.starts_with(' ')) return;
+  lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
 }
 
 std::string LogQuote::text() const { return printable(fmt::to_string(fmt::join(lines_, " | "))); }
@@ -187,7 +184,7 @@ std::string LogQuote::symptom() const {
 void ProgramLog::add(VirtualTime at, std::string_view line) {
   constexpr size_t kLineCount = 4;
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
-  last_lines_.emplace_back(trimmed(without_colours(line)).substr(0, kLineBytesMax));
+  last_lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
   if (is_last_open_ && at - errors_.back().first_at > kBurstGap) close_last_error();
   if (is_last_open_) {
     errors_.back().first.add(line);

@@ -19,7 +19,9 @@ bool line_has(std::string_view line, std::string_view text);
 
 // True if a word such as "error" or "cannot" comes before any such as "info" or "warning".
 bool is_error_line(std::string_view line);
-inline bool is_error(const TraceLine& line) { return line.is_log() && is_error_line(line.words); }
+inline bool is_error(const TraceLine& line) {
+  return line.is_log() && is_error_line(without_colours(line.words));
+}
 
 // Returns the words of a line, without those that differ between runs: numbers, dates, paths and
 // names in single quotes. Stored scenarios contain shapes, so a change can make them fail.

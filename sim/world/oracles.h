@@ -55,8 +55,8 @@ struct Violation {
 // Returns a label such as "election safety: two leaders in one term". Violations with equal labels
 // count as the same failure.
 std::string fingerprint(const Violation& violation);
-// Returns the first of `texts` that the fingerprint contains, or null. "line 10" is not in "line
-// 105".
+// Returns the first of `texts` that the fingerprint contains, or null.
+// "line 10" is not in "line 105".
 const std::string* known_as(const std::vector<std::string>& texts, const Violation& violation);
 
 // Counts the membership changes of a run by their outcome: committed, rolled back or abandoned.

@@ -88,7 +88,9 @@ class Crashes(ToyTest):
         self.assertEqual(self.outcome(), "ok")
         self.assertNotIn("leads_when", str(self.result["remarks"]))
         self.shell(script + "exit 1")
-        self.assertEqual(self.outcome(), "process: a server does not start: FATAL no quorum")
+        old = "a server does not start: exits with the code 1"  # as 0.5.0 has stored it
+        self.assertEqual(self.outcome(), f"process: {old}: FATAL no quorum")
+        self.assertEqual(self.outcome(f'expect {{ violation: "process" clause: "{old}" }}'), "ok")
 
     def test_a_last_line_needs_no_end(self):
         for text, place, wanted in [("BUG", "", "process: a server prints a failure: BUG"),
