@@ -14,6 +14,7 @@ from servers_bench import LOST, TOP, adopt_orphans, find, median_text
 # For the scenario of each bug: what to sweep, and words of the verdict.
 BUGS = {
     "consul/empty-node-id": ("consul/cluster", "Failed to setup node ID"),
+    "dqlite/failed-write": ("dqlite/cluster", "dies of the signal 11"),
     "dqlite/lost-join": ("dqlite/cluster", "faults in its first start stop the cluster"),
     "etcd/early-answer": ("etcd/single", LOST),
     "etcd/stale-read": ("etcd/cluster", LOST),

@@ -99,6 +99,7 @@ class FullTest(ClusterTest):
     def test_the_scenarios_of_the_gallery(self):
         for name, program, words in (
                 ("consul/empty-node-id", "consul", "Failed to setup node ID"),
+                ("dqlite/failed-write", "sh", "dqlite-demo dies of the signal 11"),
                 ("dqlite/half-bootstrap", "sh", "n1 is no working member"),
                 ("dqlite/lost-join", "sh", "server ID already in use"),
                 ("etcd/early-answer", "etcd-3.4.16", LOST_WRITE),
