@@ -77,10 +77,11 @@ bool read_assertion(Programs& programs, Who who, const Datum& assertion) {
   return true;
 }
 
-// A kill or the end of the run can leave half a line. But a whole one may hide a false assertion.
+// A fault or a violation can leave half a line. But a whole one may hide a false assertion.
 bool may_be_cut_short(const Programs& programs, std::string_view line) {
-  return (programs.faults.has_begun() || programs.reads_half_lines) && line.starts_with('{') &&
-         !line.ends_with("}}") && !line.ends_with('{') &&
+  const bool has_cause = programs.reads_half_lines ? programs.oracles.violation().has_value()
+                                                   : programs.faults.has_begun();
+  return has_cause && line.starts_with('{') && !line.ends_with("}}") && !line.ends_with('{') &&
          std::ranges::count(line, '{') > std::ranges::count(line, '}');
 }
 

@@ -43,20 +43,21 @@ std::string sanitizer_report_in(std::string_view line) {
 }
 
 void FailureWatch::on_line(std::string_view line) {
-  if (const std::string report = sanitizer_report_in(line); !report.empty()) {
-    programs_.oracles.violate(
-        Oracle::kProcess, both("a sanitizer reports an error", LogQuote(report).symptom()),
-        fmt::format("{} prints {}", to_string(programs_.who(program_.number())), report));
-  }
   const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
   const std::vector<std::string>& texts = program_.launch().fails_when;
-  if (quote_) {
-    if (quote_->wants_more() && !trimmed(line).empty()) quote_->add(without_colours(line));
+  if (const std::string report = sanitizer_report_in(line); !report.empty()) {
+    lines_.push_back({LogQuote(report), ""});
+  } else if (!lines_.empty() && lines_.back().quote.wants_more() && !trimmed(line).empty()) {
+    lines_.back().quote.add(without_colours(line));
   } else if (const auto text = std::ranges::find_if(texts, is_in_line); text != texts.end()) {
-    quote_.emplace(without_colours(line));
-    matched_ = printable(*text);
-    seen_at_ = seen_at_.value_or(programs_.now());
+    lines_.push_back({LogQuote(without_colours(line)), printable(*text)});
+  } else {
+    return;
   }
+  seen_at_ = seen_at_.value_or(programs_.now());
+  // A sanitizer says more than the end of the node that follows.
+  const Marked& last = lines_.back();
+  if (last.matched.empty() && !last.quote.wants_more()) report_line(last);
 }
 
 bool FailureWatch::take(const Crash& crash, bool may_abort) {
@@ -73,14 +74,30 @@ std::optional<Duration> FailureWatch::time_left() const {
   return seen_at_ ? std::optional(*seen_at_ + kMoment - programs_.now()) : std::nullopt;
 }
 
+std::string FailureWatch::Marked::clause() const {
+  const std::string words = quote.symptom();
+  return both(matched.empty() ? "a sanitizer reports an error" : "a server prints a failure",
+              words.find(matched) != words.npos ? words : both(matched, words));
+}
+
+void FailureWatch::report_line(const Marked& marked) {
+  programs_.oracles.violate(
+      Oracle::kProcess, marked.clause(),
+      fmt::format("{} prints {}{}", to_string(programs_.who(program_.number())),
+                  marked.matched.empty() ? "" : "a text of fails_when: ", marked.quote.text()));
+}
+
+void FailureWatch::finish() {
+  report();
+  for (const Marked& marked : lines_) report_line(marked);
+}
+
 void FailureWatch::report() {
   const std::string name = to_string(programs_.who(program_.number()));
-  if (quote_) {
-    const std::string words = quote_->symptom();
-    const std::string symptom = words.find(matched_) != words.npos ? words : both(matched_, words);
-    programs_.oracles.violate(
-        Oracle::kProcess, with_symptom("a server prints a failure", symptom),
-        fmt::format("{} prints a text of fails_when: {}", name, quote_->text()));
+  if (!lines_.empty()) {
+    report_line(lines_.front());
+    const std::string reported = lines_.front().clause();
+    std::erase_if(lines_, [&](const Marked& one) { return one.clause() == reported; });
   } else if (crash_) {
     const ProgramLog& log = program_.log();
     const std::string error = log.symptom(crashed_at_ - kMoment);
@@ -88,7 +105,6 @@ void FailureWatch::report() {
         Oracle::kProcess, with_symptom("a process crashes", both(text_of(*crash_), error)),
         fmt::format("on {}, {}{}", name, text_of(*crash_), log.last_words(crashed_at_ - kMoment)));
   }
-  quote_.reset();
   crash_.reset();
   seen_at_.reset();
 }

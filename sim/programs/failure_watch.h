@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "sim/programs/programs.h"
 
@@ -25,14 +26,24 @@ class FailureWatch {
   bool has_crash() const { return crash_.has_value(); }
   // Returns how long it still waits before report(), or nullopt if it has seen nothing.
   std::optional<Duration> time_left() const;
-  // Reports what it has seen, if anything.
+  // Reports the first failure that it has seen, if any.
   void report();
+  // Reports all, so that a known one hides no other.
+  void finish();
 
  private:
+  struct Marked {
+    LogQuote quote;
+    std::string matched;  // the text of `fails_when` that it contains, or "" for a sanitizer
+
+    std::string clause() const;
+  };
+
+  void report_line(const Marked& marked);
+
   Programs& programs_;
   const Program& program_;
-  std::optional<LogQuote> quote_;
-  std::string matched_;  // the text of `fails_when` that it contains
+  std::vector<Marked> lines_;
   std::optional<Crash> crash_;
   VirtualTime crashed_at_{};
   std::optional<VirtualTime> seen_at_;  // the first of these

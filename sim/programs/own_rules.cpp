@@ -8,6 +8,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/programs/assertions.h"
+#include "sim/programs/failure_watch.h"
 #include "sim/programs/program_data.h"
 #include "sim/world/sim_tcp.h"
 
@@ -76,10 +77,25 @@ std::vector<Finding> findings_in(const std::string& output, const HistoryText& h
 
 }  // namespace
 
-std::optional<Finding> broken_rule_in(std::string_view line) {
-  if (line.find("\"broken\"") == std::string_view::npos) return std::nullopt;
+bool read_broken_rule(Programs& programs, Who who, std::string_view line, bool is_answer) {
+  constexpr std::string_view kBeginning = R"({"broken")";
+  if (!line_has(line, kBeginning.substr(1))) return false;
+  const std::string plain = without_colours(line);
+  line = trimmed(plain);
+  // A logger may put its own words first, but answers and histories may quote any data.
+  if (!is_answer && !line.starts_with('{'))
+    line.remove_prefix(std::min(line.size(), line.find(kBeginning)));
   const std::optional<Datum> object = object_in(line);
-  return object ? broken_rule_of(*object, {}) : std::nullopt;
+  if (!object && line.starts_with(kBeginning)) {
+    programs.oracles.give_up(fmt::format("{} reports a broken rule that is no JSON: {}",
+                                         to_string(who), fit_for_verdict(line)));
+  }
+  std::optional<Finding> finding = object ? broken_rule_of(*object, {}) : std::nullopt;
+  if (!finding) return false;
+  programs.say(who, "finds a rule broken: " + finding->clause);
+  finding->message.insert(0, to_string(who) + ": ");
+  programs.report({*finding});
+  return true;
 }
 
 void run_check(Programs& programs, const HistoryText& history, RunResult& result) {
@@ -100,6 +116,7 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
     byte_count += line.size() + 1;
     if (byte_count > kOutputBytesMax || read_printed_assertion(programs, {Who::kCheck}, line))
       return;
+    if (!sanitizer_report_in(line).empty()) ++programs.remarks["check prints a sanitizer's report"];
     if (descriptor == 1) output.append(line).push_back('\n');
     if (!trimmed(line).empty()) log.add({}, line);
   };

@@ -172,7 +172,8 @@ bool ProcessCluster::has_failed(const ProcessHost& node) const {
 bool ProcessCluster::can_do_without(const Program& program, const std::string& lack) const {
   if (program.number() >= nodes_.size()) return false;
   const ProcessHost& failed = *nodes_[program.number()];
-  return failed.start_count() > 1 && std::ranges::any_of(nodes_, [&](const auto& node) {
+  return has_failed(failed) && failed.start_count() > 1 &&
+         std::ranges::any_of(nodes_, [&](const auto& node) {
            return node->is_like(failed) && node->is_up() &&
                   node->program().machine().does_without(lack);
          });
@@ -259,9 +260,9 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   programs_.reads_half_lines = true;
   for (Program* program : programs_.all) program->machine().flush_lines();
   programs_.reads_half_lines = false;
-  for (const auto& node : nodes_) node->finish();
   // Until now, a second violation was most likely a consequence of the first.
   programs_.oracles.set_known_failures(programs_.setup.known_failures);
+  for (const auto& node : nodes_) node->finish();
   clients_->judge(result, run_.story);
   if (result.is_ok() && !programs_.doubt.empty())
     result.set_verdict(RunResult::Verdict::kUndecided, programs_.doubt);

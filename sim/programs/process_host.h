@@ -45,7 +45,7 @@ class ProcessHost final : public Host {
   // The same in words that other runs share.
   std::string symptom() const;
   // Call this when the run has ended.
-  void finish() { failures_.report(); }
+  void finish() { failures_.finish(); }
   // Returns true if the node has answered clients, but not since its last start, although one has
   // asked when it should have been up.
   bool has_fallen_silent() const;

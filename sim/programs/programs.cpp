@@ -12,8 +12,8 @@
 #include "sim/plan/failure_id.h"
 #include "sim/plan/streams.h"
 #include "sim/programs/assertions.h"
+#include "sim/programs/failure_watch.h"
 #include "sim/programs/own_rules.h"
-#include "sim/programs/program_data.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
 
@@ -149,17 +149,10 @@ void Program::on_line(int descriptor, std::string_view line) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (read_printed_assertion(programs_, programs_.who(number_), line)) return;
   if (number_ >= programs_.node_count()) {
-    if (std::optional<Finding> finding = broken_rule_in(line)) {
-      programs_.say(number_, "finds a rule broken: " + finding->clause);
-      finding->message.insert(0, to_string(programs_.who(number_)) + ": ");
-      return programs_.report({*finding});
-    }
-    if (trimmed(line).starts_with(R"({"broken")") && trimmed(line).ends_with('}') &&
-        !object_in(line)) {
-      programs_.oracles.give_up(fmt::format("{} reports a broken rule that is no JSON: {}",
-                                            to_string(programs_.who(number_)),
-                                            fit_for_verdict(line)));
-    }
+    const bool is_answer = descriptor == 1 && !programs_.setup.has_free_clients;
+    if (read_broken_rule(programs_, programs_.who(number_), line, is_answer)) return;
+    if (!sanitizer_report_in(line).empty())
+      ++programs_.remarks["a client prints a sanitizer's report"];
     if (programs_.reads_half_lines) return;  // that is no answer
   }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;

@@ -137,6 +137,8 @@ std::string shape_of_line(std::string_view line) {
 
 bool LogQuote::wants_more() const {
   constexpr size_t kLineCountMax = 3;
+  // Go names the access, its function, and then its line.
+  if (lines_.front() == "WARNING: DATA RACE") return lines_.size() < 4;
   const std::string& last = lines_.back();
   const auto has = [&](const char* rule) { return last.find(rule) != std::string::npos; };
   return lines_.size() < kLineCountMax &&

@@ -43,6 +43,12 @@ class SetUp(ToyTest):
             with self.subTest(wanted):
                 self.write("cluster.txtpb", FAST + text + 'model: "none"')
                 self.assertIn(wanted, self.outcome(fault("KILL", 1, more="duration_ms: 300")))
+        # A run that would pass keeps its doubt.
+        script = self.folder / "node.py"
+        script.write_text(script.read_text().replace("sys.exit(", "os.remove('id'); sys.exit("))
+        self.write("cluster.txtpb",
+                   FAST + (nodes % 2).replace("run:", "may_exit: true run:") + 'model: "none"')
+        self.assertEqual(self.outcome(fault("KILL", 1, more="duration_ms: 300")), "unsupported")
 
     def test_a_server_that_complains_of_a_refusal_is_not_accused(self):
         for end, wanted in [("sys.exit(1)", "unsupported"), ("time.sleep(99)", "unsupported"),

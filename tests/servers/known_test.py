@@ -51,11 +51,21 @@ class Known(ToyTest):
                 ("echo panicked at None, a.rs:%s; exit 1", "10:5", "10:7", "105:5"),
                 ("echo cannot open /data/%s; exit 1", "wal/1a.log", "wal/27.log", "id"),
                 ("echo SUMMARY: AddressSanitizer: %s", "SEGV 0x1 in f", "SEGV 0x2 in f", "leak"),
+                (r"printf 'WARNING: DATA RACE\nRead at 0x1:\n  f()\n    /a.go:%s\n'; sleep 99",
+                 "7 +0x1", "7 +0x2", "9 +0x1"),
                 ("echo error: %s; sleep 99", "entry 1 is bad", "entry 2 is bad", "lock held")]:
             with self.subTest(form):
                 known = re.search("to set it aside: (.*)", sweep(form % one, "", 1))[1]
                 self.assertIn(", 1 known", sweep(form % same, known, 4))
                 sweep(form % other, known, 1)
+
+    def test_a_known_line_hides_none_that_follows_at_once(self):
+        for then, count in [("echo BUG new", 1), ("echo BUG new; exit 1", 1),
+                            ("[ $1 = 2 ] && echo BUG new", 2)]:
+            with self.subTest(then):
+                self.shell(f"echo is up; sleep 0.4; [ $1 = 1 ] && echo error BUG old; sleep 0.01; "
+                           f"{then}; sleep 99", 'known: "BUG old"', 'fails_when: "BUG"', count)
+                self.assertEqual(self.outcome(), "process: a server prints a failure: BUG new")
 
     def test_a_sweep_of_nothing_but_known_failures_is_vacuous(self):
         self.shell("echo is up; sleep 0.1; exit 1", 'known: "process"')

@@ -96,7 +96,7 @@ class Crashes(ToyTest):
         for text, place, wanted in [("BUG", "", "process: a server prints a failure: BUG"),
                                     (FALSE, "", "assertion: it grows"),
                                     (FALSE, "$ANTITHESIS_SDK_LOCAL_OUTPUT", "assertion: it grows"),
-                                    (FALSE[:50], "", "ok")]:
+                                    (FALSE[:50], "", "unsupported")]:
             with self.subTest(text + place):
                 self.shell(f"echo is up; exec {place and '>>' + place}; printf '{text}'; sleep 99",
                            nodes='fails_when: "BUG"')
@@ -142,6 +142,28 @@ class Assertions(ToyTest):
     def test_half_an_assertion_needs_a_fault(self):
         self.shell(f"echo is up; echo '{FALSE[:50]}' >> $ANTITHESIS_SDK_LOCAL_OUTPUT; sleep 99")
         self.assertEqual(self.outcome(), "unsupported")
+
+
+class Clients(ToyTest):
+    def printing(self, text, place="2"):
+        self.write("line", text + "\n")
+        answer = "; echo ok" if place == "2" else ""
+        self.write("cluster.txtpb", IDLE.replace("echo ok", f"cat /cluster/line >&{place}{answer}"))
+        return self.outcome()
+
+    def test_a_logger_hides_no_broken_rule(self):
+        rule = '{"broken": "it grows"}'
+        self.assertEqual(self.printing("ERROR " + rule), "rule: it grows")
+        self.assertEqual(self.printing(f"\033[31m{rule}\033[m"), "rule: it grows")
+        self.assertEqual(self.printing(rule[:-5]), "unsupported")
+        self.assertEqual(self.printing("value " + rule, place="1"), "ok")
+
+    def test_their_sanitizers_get_a_remark(self):
+        self.printing("WARNING: DATA RACE")
+        self.assertIn("a client prints a sanitizer", str(self.result["remarks"]))
+        self.write("cluster.txtpb", IDLE + """check: "sh -c 'cat /cluster/line >&2'" """)
+        self.outcome()
+        self.assertIn("check prints a sanitizer", str(self.result["remarks"]))
 
 
 class Doubts(ToyTest):
