@@ -341,6 +341,17 @@ void SimTcp::leave_alone(TcpSocket socket) {
 
 // ---- Keep-alive
 
+void SimTcp::probe_vanished_clients(uint32_t machine) {
+  for (const TcpSocket socket : machines_[machine].sockets) {
+    const End& own = end(socket);
+    const End& remote = end(other(socket));
+    if (own.state == End::State::kOpen && own.options.probes_vanished_peer &&
+        remote.state == End::State::kAbsent && remote.machine >= host_count_) {
+      schedule(socket, queue_.now(), Due::kLoneProbe);
+    }
+  }
+}
+
 void SimTcp::plan_probe(TcpSocket socket, VirtualTime at) {
   End& own = end(socket);
   if (own.state != End::State::kOpen || own.is_closed || !own.options.keep_alive) return;

@@ -168,6 +168,8 @@ class SimTcp {
   // Resets all connections that `from` has opened to `to`, as a firewall might. Returns their
   // number.
   size_t reset_connections(uint32_t from, uint32_t to);
+  // Lets keep-alive find the half-open connections of clients at this machine now, and not later.
+  void probe_vanished_clients(uint32_t machine);
   // Lets three in four of the open connections from `from` to `to` carry nothing ever again.
   void silence_connections(uint32_t from, uint32_t to, Fault::Silence silence);
   // Returns when the machine has closed its last silent connection, or VirtualTime::max() while it

@@ -105,7 +105,10 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   }
   void begin_last_round(const std::vector<NodeId>& nodes) override {
     for (const NodeId node : nodes) {
-      static_cast<ServerHost&>(host_at(node.value() - 1)).check_node_file();
+      auto& host = static_cast<ServerHost&>(host_at(node.value() - 1));
+      host.check_node_file();
+      // A reset that a fault has swallowed would keep a slot taken for longer than this round.
+      env_.tcp->probe_vanished_clients(host.number());
     }
     for (size_t group = 0; group < group_count(); ++group) {
       if (const Node* leader = leader_in(hosts_, group)) {
