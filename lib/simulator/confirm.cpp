@@ -91,8 +91,10 @@ std::string harsh_disk_text(const std::string& failure, const sim::RunResult& mi
   if (fingerprint(mild) == failure)
     return " [does not need disk.harsh: it also happens on a disk like ext4]";
   if (mild.is_unsupported()) return " [may need disk.harsh: the run without it is unsupported]";
-  return fmt::format(" [needs disk.harsh: on a disk like ext4, this run ends with '{}']",
-                     fingerprint(mild));
+  return fmt::format(
+      " [needs disk.harsh: on a disk like ext4, this run ends with '{}'; "
+      "`harsh_disk: false` in the cluster file keeps seeds from drawing it]",
+      fingerprint(mild));
 }
 
 Trial try_without_faults(const SweepOptions& options) {

@@ -145,8 +145,9 @@ std::string checks_text(const sim::SweepRecord& record) {
     text += count > 0 ? fmt::format("known, {}: {}\n", counted(count, "time"), printable(known))
                       : fmt::format("remark: {} has set no run aside\n", known_line(known));
   }
-  return text + work_text(record.work) + sim::properties_text(record.properties) +
-         excuses_text(record.excused) + remarks_text(record.remarks);
+  return text + work_text(record.work) + step_coverage_text(record.work.steps) +
+         sim::properties_text(record.properties) + excuses_text(record.excused) +
+         remarks_text(record.remarks);
 }
 
 std::string untested_text(const sim::SweepRecord& record) {

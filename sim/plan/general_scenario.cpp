@@ -27,7 +27,7 @@ std::optional<std::string> general_misfit_of(const Subject& subject, const Fault
         "it has a fault of the kind {}, which this system does not promise to survive",
         FaultKind_Name(fault.kind()));
   }
-  if (!fault.trigger().has_when()) return std::nullopt;
+  if (!fault.trigger().has_when() || fault.trigger().when().has_step()) return std::nullopt;
   if (const Condition& when = fault.trigger().when(); !when.has_note()) {
     const bool is_role = when.has_leader_elected() || when.has_node_leads();
     if (subject.reports(is_role ? NoteKind::became_leader : NoteKind::committed))

@@ -99,11 +99,9 @@ void draw_server_faults(const ParamDrawer& drawer, Params& params) {
   }
 }
 
-// A run at the server level takes about four times as long as one at the node level. So with three
-// seeds in ten, it gets nearly two thirds of a sweep's time, and it alone runs half of the code.
-Params::Level draw_level(uint64_t seed) {
-  return seed % 10 == 0 || seed % 10 >= 8 ? Params::SERVER : Params::NODE;
-}
+// A run at the server level takes about seven times as long as one at the node level. So with one
+// seed in ten, it gets nearly half of a sweep's time. It alone runs half of the code.
+Params::Level draw_level(uint64_t seed) { return seed % 10 == 0 ? Params::SERVER : Params::NODE; }
 
 std::string level_error(const Fault& fault, const Params& params) {
   if (!is_server_level(params) && (fault.has_silence() || fault.group() > 1)) {

@@ -48,6 +48,17 @@ PlanError note_error(const NoteSeen& note, const Params& params) {
   return note.has_node() ? node_error(field + ".node", note.node(), params) : PlanError();
 }
 
+PlanError step_error(const StepSeen& step, const Params& params) {
+  const std::string field = "trigger.when.step";
+  if (step.has_pick() ? step.has_name() : step.name().empty()) {
+    return {"needs either the name of its step, such as \"sync wal-#\", or a pick", field};
+  }
+  if (step.has_count() && step.count() < 1) {
+    return {"needs a step count of at least 1", field + ".count"};
+  }
+  return step.has_node() ? node_error(field + ".node", step.node(), params) : PlanError();
+}
+
 PlanError appended_error(const Appended& appended, const Params& params) {
   const std::string field = "trigger.when.appended";
   if (appended.index() < 1) {
@@ -73,6 +84,7 @@ PlanError condition_error(const Condition& condition, const Params& params) {
       return {"needs a committed index of at least 1", field + ".committed"};
     case Condition::kAppended: return appended_error(condition.appended(), params);
     case Condition::kNote: return note_error(condition.note(), params);
+    case Condition::kStep: return step_error(condition.step(), params);
     case Condition::WHICH_NOT_SET: return {"has an empty condition", field};
   }
   return {};
@@ -148,7 +160,7 @@ PlanError role_error(const Fault& fault, const std::string& field, Role role,
   }
   roles.insert(role);
   const Trigger& trigger = fault.trigger();
-  if (role == NOTED_PEER && !trigger.when().has_note()) {
+  if (role == NOTED_PEER && !trigger.when().has_note() && !trigger.when().has_step()) {
     return {"names NOTED_PEER, but its trigger does not wait for a note", field};
   }
   if (role == SUBJECT && (!trigger.has_when() || trigger.when().has_committed())) {
@@ -239,7 +251,8 @@ PlanError messages_error(const Fault& fault) {
 PlanError amount_error(const Subject& subject, const Fault& fault) {
   const FaultKind kind = fault.kind();
   PlanError error = time_error("duration_ms", fault.duration_ms(), 0);
-  const bool needs_period = kind == FLAP || kind == CHANGE_MEMBERS || kind == NEW_DISK ||
+  const bool needs_period = kind == FLAP || kind == CHANGE_MEMBERS ||
+                            (kind == NEW_DISK && !subject.has_wall_clock) ||
                             kind == ROLLING_RESTART || kind == MOVE_ADDRESS || kind == UPGRADE ||
                             kind == ASK || fault.has_period_ms();
   if (error.empty() && needs_period) error = time_error("period_ms", fault.period_ms(), 1);

@@ -64,6 +64,17 @@ std::string ordinal_text(int64_t number) {
   return fmt::format("{}{}", number, suffix);
 }
 
+std::string step_condition_text(const StepSeen& step) {
+  std::string text = step.has_node() ? fmt::format("n{}", step.node()) : "a node";
+  text += step.has_name() ? fmt::format(" comes to the step '{}'", printable(step.name()))
+                          : " comes to a rare step";
+  if (step.has_after()) {
+    text += step.after().empty() ? " after its start"
+                                 : fmt::format(" after '{}'", printable(step.after()));
+  }
+  return step.count() > 1 ? text + " for the " + ordinal_text(step.count()) + " time" : text;
+}
+
 std::string condition_text(const Condition& condition) {
   switch (condition.which_case()) {
     case Condition::kLeaderElected: return "there is a leader";
@@ -85,6 +96,7 @@ std::string condition_text(const Condition& condition) {
                       note.has_node() ? fmt::format("n{}", note.node()) : "a node", note.name());
       return note.count() > 1 ? text + " for the " + ordinal_text(note.count()) + " time" : text;
     }
+    case Condition::kStep: return step_condition_text(condition.step());
     case Condition::WHICH_NOT_SET: break;
   }
   return "?";
@@ -245,6 +257,7 @@ std::string action_text(const Fault& fault) {
     case CHANGE_MEMBERS:
       return fmt::format("try{} to change the voters to {}{}", duration, target, steps_text(fault));
     case NEW_DISK:
+      if (!fault.has_period_ms()) return fmt::format("replace {} with a new member", target);
       return fmt::format("erase all data of {} and try{} to replace it with a new node{}", target,
                          duration, steps_text(fault));
     case FALSE_ALARM:

@@ -75,6 +75,8 @@ enum class Stream : uint64_t {
   kThreadOrder = 50,
   kRandomBytes = 51,
   kPowerLoss = 52,
+  // Which faults wait for a step, and which step each chooses.
+  kStep = 60,
 };
 
 // The random decisions that the simulated network makes about each message, such as its delay and

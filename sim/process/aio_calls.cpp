@@ -143,6 +143,7 @@ int64_t sys_io_submit(const Call& call, Address id, int64_t count, Address list)
                                begin_request(call, block),
                                std::move(counter),
                                block.aio_lio_opcode == IOCB_CMD_POLL});
+      call.kernel.may_take_step = false;  // the call has had an effect
     } catch (const Errno& error) {
       return done > 0 ? done : -error.value;
     }

@@ -310,6 +310,8 @@ void FileTree::link(const Found& at, const InodePtr& inode) {
   require(!at.inode, EEXIST);
   require(at.directory->link_count > 0, ENOENT);
   require_writable(*at.directory);
+  const char* verb = inode->is_directory() ? "mkdir" : inode->link_count > 0 ? "link" : "create";
+  kernel_.before_change(StepType::kGrowth, verb, at);
   kernel_.volume.begin_change(*at.directory);
   require(inode->place == at.directory->place, EXDEV);
   if (kernel_.volume.copies_on_write(*inode) && kernel_.volume.free_bytes(*inode) == 0) {
@@ -322,6 +324,7 @@ void FileTree::link(const Found& at, const InodePtr& inode) {
 }
 
 void FileTree::remove(const Found& at) {
+  kernel_.before_change(StepType::kChange, "remove", at);
   kernel_.volume.begin_change(*at.directory);
   require(at.inode->place == at.directory->place, EBUSY);
   require(at.inode->entries.empty(), ENOTEMPTY);
@@ -351,6 +354,7 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
             to.inode->is_directory() ? EISDIR : ENOTDIR);
     require(to.inode->entries.empty(), ENOTEMPTY);
   }
+  kernel_.before_change(StepType::kChange, "rename", from, &to);
   kernel_.volume.begin_change(*from.directory);
   const InodePtr left = exchanges ? to.inode : nullptr;
   set_entry(from, left);
@@ -378,6 +382,7 @@ uint64_t FileTree::reserve(const InodePtr& file, uint64_t begin, uint64_t end, b
 
 size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view bytes) {
   if (bytes.empty()) return 0;
+  kernel_.before_change(StepType::kGrowth, "write", *file);
   kernel_.volume.begin_change(*file);
   bytes = bytes.substr(0, reserve(file, offset, offset + bytes.size(), false) - offset);
   const size_t count = bytes.size();
@@ -396,6 +401,7 @@ size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view b
 }
 
 void FileTree::resize(const InodePtr& file, uint64_t size) {
+  kernel_.before_change(StepType::kChange, size == 0 ? "empty" : "truncate", *file);
   kernel_.volume.begin_change(*file);
   file->modified_ns = kernel_.wall_ns();
   file->stored.was_emptied |= size == 0;

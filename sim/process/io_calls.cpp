@@ -131,6 +131,7 @@ int sys_fallocate(const Call& call, int number, int mode, int64_t offset, int64_
   const uint64_t end = static_cast<uint64_t>(offset) + static_cast<uint64_t>(count);
   const bool grows = mode == 0 && end > file->inode->size;
   if (grows) call.kernel.file_size_max(end);
+  call.kernel.before_change(StepType::kGrowth, "allocate", *file->inode);
   call.kernel.files.reserve(file->inode, static_cast<uint64_t>(offset), end, true);
   if (grows) call.kernel.files.resize(file->inode, end);
   return 0;

@@ -156,6 +156,12 @@ struct Command {
   std::optional<ProgramExit> exit{};
 };
 
+// Where the machine waits for a fault. It is thrown out of a call that has had no effect yet.
+struct StepStop {
+  int tid;
+  bool is_before_call;
+};
+
 // What the seed chooses once for a machine.
 enum class Trait : uint8_t { kUptime, kListing };
 
@@ -207,6 +213,16 @@ struct Kernel {
   // Runs threads until `until_ns`. Returns when there is more to do.
   int64_t run(int64_t until_ns);
   void finish_call(Thread& thread, int64_t result);
+  void stall(Thread& thread) const;
+
+  // ---- steps.cpp
+  // Call these before the current call has any effect: they may throw StepStop, and the call is
+  // then answered anew. Only the first change of a call is a step.
+  void before_change(StepType type, std::string_view verb, const Inode& file);
+  void before_change(StepType type, std::string_view verb, const Found& at,
+                     const Found* to = nullptr);
+  void after_line(std::string_view line);
+  Thread* thread_at_step() const { return step_stop ? find_thread(step_stop->tid) : nullptr; }
 
   // ---- processes.cpp
   std::shared_ptr<Process> add_process(const Heritage& heritage);
@@ -234,6 +250,8 @@ struct Kernel {
   std::map<int, std::shared_ptr<Process>> processes;  // also those that nobody has waited for
   std::vector<std::shared_ptr<Thread>> threads;       // oldest first; some may have ended
   Thread* current = nullptr;                          // whose call is being answered
+  bool may_take_step = false;                         // in that call
+  std::optional<StepStop> step_stop;
   int last_id = 99;
   int first_pid = 0;
   int stop_signal = 0;  // see Machine::send_signal()

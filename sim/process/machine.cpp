@@ -18,7 +18,7 @@ constexpr int64_t kSliceNs = 200'000;
 // A pipe that is never full, whose reader is MachineOptions::on_line or Command::on_line.
 class LineOutput final : public OpenFile {
  public:
-  LineOutput(const Kernel& kernel, int command, int number)
+  LineOutput(Kernel& kernel, int command, int number)
       : OpenFile(O_WRONLY), kernel_(kernel), command_(command), number_(number) {}
   ~LineOutput() override { flush_line(); }
   void flush_line() override {
@@ -27,6 +27,7 @@ class LineOutput final : public OpenFile {
   int64_t write(std::string_view bytes) override {
     for (const char byte : bytes) {
       if (byte != '\n') line_ += byte;
+      if (byte == '\n' && command_ == 0) kernel_.after_line(line_);
       if (byte == '\n' || line_.size() == 16 << 20) end_line();
     }
     return std::ssize(bytes);
@@ -41,7 +42,7 @@ class LineOutput final : public OpenFile {
     line_.clear();
   }
 
-  const Kernel& kernel_;
+  Kernel& kernel_;
   const int command_;
   const int number_;
   std::string line_;
@@ -187,6 +188,7 @@ void Machine::end_command(int number) {
 
 uint64_t Machine::disk_trouble_count() const { return kernel_->disk_trouble_count; }
 void Machine::sync() { kernel_->volume.sync_at_once(); }
+void Machine::set_harsh_disk(bool is_harsh) { kernel_->volume.set_harsh(is_harsh); }
 std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*kernel_, damage); }
 
 Time Machine::run(Time now) {
@@ -205,7 +207,10 @@ Time Machine::run(Time now) {
   }
 }
 
-void Machine::kill() { kernel_->end_all(); }
+void Machine::kill() {
+  kernel_->may_take_step = false;  // a breakdown may have ended a call
+  kernel_->end_all();
+}
 
 void Machine::send_signal(int signal) {
   kernel_->stop_signal = signal;
@@ -235,7 +240,10 @@ void Machine::flush_lines() {
   }
 }
 
-void Machine::stall_thread(uint64_t choice) { kernel_->calls_until_stall = 1 + choice % 32; }
+void Machine::stall_thread(uint64_t choice) {
+  if (os::Thread* thread = kernel_->thread_at_step()) return kernel_->stall(*thread);
+  kernel_->calls_until_stall = 1 + choice % 32;
+}
 
 void Machine::release_threads() {
   kernel_->calls_until_stall = 0;

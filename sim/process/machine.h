@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/world/step.h"
 
 namespace tally::sim {
 
@@ -83,6 +84,9 @@ struct MachineOptions {
   // The callbacks must not call the machine.
   // A line, without its end, that a program has written to the descriptor 1 or 2.
   std::function<void(int descriptor, std::string_view line)> on_line{};
+  // The program, and not a command, is about to change /data, or has printed the line `text`
+  // (kReport). If this returns true, run() ends there, and the next one goes on.
+  std::function<bool(StepType type, std::string_view text)> on_step{};
   // A sentence for the story, such as which thread stalls.
   std::function<void(const std::string& text)> on_remark{};
   // A process has died of a signal for its own fault.
@@ -158,6 +162,8 @@ class Machine {
   uint64_t disk_trouble_count() const;
   // Makes all of /data durable at once.
   void sync();
+  // See MachineOptions::has_harsh_disk. REQUIRES: all of /data is durable.
+  void set_harsh_disk(bool is_harsh);
   // Changes the disk and the cache. Returns a sentence for the story, or "" if no file fits.
   std::string damage(const FileDamage& damage);
 
@@ -168,7 +174,7 @@ class Machine {
   void flush_lines();
 
   // One of the threads that make the next calls stops there, until release_threads() or kill().
-  // `choice` is any random number.
+  // `choice` is any random number. If run() has ended at a step, it is the thread of that step.
   void stall_thread(uint64_t choice);
   void release_threads();
   // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone, and

@@ -148,6 +148,25 @@ std::optional<Tracee::Stop> run_to_stop(Kernel& kernel, Thread& thread) {
               : "")};
 }
 
+void make_call(Kernel& kernel, Thread& thread) {
+  try {
+    const int64_t result = answer_call(kernel, thread);
+    if (!thread.wait) kernel.finish_call(thread, result);
+  } catch (const StepStop& stop) {
+    kernel.step_stop = stop;
+    thread.call_text.clear();
+  }
+  kernel.may_take_step = false;
+}
+
+void leave_step(Kernel& kernel) {
+  Thread* thread = kernel.thread_at_step();
+  const std::optional<StepStop> stop = std::exchange(kernel.step_stop, std::nullopt);
+  if (!stop || !stop->is_before_call || thread == nullptr || !thread->task) return;
+  kernel.current = thread;
+  make_call(kernel, *thread);
+}
+
 void take_turn(Kernel& kernel, Thread& thread) {
   CHECK(thread.task && !thread.wait);
   kernel.current = &thread;
@@ -184,16 +203,17 @@ void take_turn(Kernel& kernel, Thread& thread) {
   }
   thread.call_number = thread.task->registers.orig_rax;
   if (thread.call_number != SYS_sched_yield) thread.fruitless_count = 0;
-  const int64_t result = answer_call(kernel, thread);
-  if (!thread.wait) kernel.finish_call(thread, result);
-  if (kernel.calls_until_stall > 0 && --kernel.calls_until_stall == 0) {
-    thread.is_stalled = true;
-    kernel.remark(
-        fmt::format("{} stalls in {}", thread_text(thread), call_name(thread.call_number)));
-  }
+  kernel.may_take_step = kernel.options.on_step && thread.process->command == 0;
+  make_call(kernel, thread);
+  if (kernel.calls_until_stall > 0 && --kernel.calls_until_stall == 0) kernel.stall(thread);
 }
 
 }  // namespace
+
+void Kernel::stall(Thread& thread) const {
+  thread.is_stalled = true;
+  remark(fmt::format("{} stalls in {}", thread_text(thread), call_name(thread.call_number)));
+}
 
 // A thread that keeps yielding waits for something, so it pauses for longer each time.
 int64_t next_yield_ns(Thread& thread) {
@@ -222,7 +242,8 @@ void Kernel::finish_call(Thread& thread, int64_t result) {
 int64_t Kernel::run(int64_t until_ns) {
   volume.write_back();
   std::vector<Thread*> ready;
-  while (options.disk == nullptr || !options.disk->frozen()) {
+  leave_step(*this);
+  while (!step_stop && (options.disk == nullptr || !options.disk->frozen())) {
     const int64_t next_ns = find_ready_threads(*this, ready);
     if (ready.empty()) {
       busy_call_count = idle_call_count = 0;

@@ -216,6 +216,7 @@ void Volume::commit_journal(uint64_t last_ordinal) {
 
 Volume::SyncResult Volume::begin_sync(const InodePtr& inode, SyncScope scope) {
   if (inode ? !holds(*inode) : !disk_) return std::make_shared<std::optional<int>>(0);
+  kernel_.before_change(StepType::kSync, "sync", inode ? *inode : *kernel_.files.data_directory());
   std::vector<InodePtr> synced = inode ? std::vector{inode} : files();
   for (const InodePtr& file : synced) find_mapped_writes(file);
   uint64_t journal_ordinal = ordinal_;

@@ -74,6 +74,7 @@ class Volume final : private DiskContent {
   // Runs `fill`, whose changes are durable at once and meet no faults.
   void prepare(const std::function<void()>& fill);
   void sync_at_once();
+  void set_harsh(bool is_harsh) { is_harsh_ = is_harsh; }
   // Changes a file behind the back of the programs, after all its changes have reached the disk.
   void overwrite(const InodePtr& file, uint64_t offset, std::string_view bytes);
   void cut(const InodePtr& file, uint64_t size);
@@ -115,7 +116,7 @@ class Volume final : private DiskContent {
 
   Kernel& kernel_;
   SimDisk* const disk_;
-  const bool is_harsh_;
+  bool is_harsh_;
   bool is_preparing_ = false;
   uint64_t ordinal_ = 0;            // of the last change
   uint64_t committed_ordinal_ = 0;  // the journal is durable up to here

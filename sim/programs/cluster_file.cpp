@@ -135,6 +135,10 @@ class ClusterReader {
   std::string kind_error(FaultKind kind) const {
     if (kind == ACTION) return file_.action().empty() ? "the fault ACTION needs an `action`" : "";
     if (kind == UPGRADE) return has_upgrade() ? "" : "the fault UPGRADE needs nodes with `upgrade`";
+    if (kind == NEW_DISK) {
+      return has_members() ? ""
+                           : "the fault NEW_DISK needs nodes with `remove_member` and `add_member`";
+    }
     if (std::ranges::count(kProgramFaults, kind) > 0) return {};
     if (std::ranges::count(kProgramDamage, kind) > 0) {
       if (std::ssize(kinds_) >= traits_of(kind).nodes_min) return {};
@@ -152,6 +156,10 @@ class ClusterReader {
     return std::ranges::any_of(file_.nodes(), &ClusterFile::Nodes::has_upgrade);
   }
 
+  bool has_members() const {
+    return std::ranges::any_of(file_.nodes(), &ClusterFile::Nodes::has_remove_member);
+  }
+
   void add_faults(const char* field, const google::protobuf::RepeatedField<int>& kinds) {
     for (int i = 0; i < kinds.size(); ++i) {
       const auto kind = static_cast<FaultKind>(kinds[i]);
@@ -167,6 +175,8 @@ class ClusterReader {
     add_faults("also_survives", file_.also_survives());
     if (!file_.action().empty()) setup_.faults.insert(ACTION);
     if (has_upgrade()) setup_.faults.insert(UPGRADE);
+    if (has_members()) setup_.faults.insert(NEW_DISK);
+    setup_.may_draw_harsh_disk = file_.harsh_disk();
     for (int i = 0; i < file_.does_not_survive_size(); ++i) {
       const FaultKind kind = file_.does_not_survive(i);
       const std::string field = fmt::format("does_not_survive[{}]", i);
@@ -470,16 +480,33 @@ class ClusterReader {
     return launch;
   }
 
+  std::vector<std::string> arguments_in(const std::string& field, const std::string& text) {
+    std::vector<std::string> all = words(field, text);
+    for (const std::string& word : all) refuse(field, real_.show(word));
+    return all;
+  }
+
+  void read_member(const std::string& group, const ClusterFile::Nodes& kind, Launch& launch) {
+    if (!kind.has_remove_member() && !kind.has_add_member() && !kind.has_join_with()) return;
+    if (!kind.has_remove_member() || !kind.has_add_member() || !kind.has_probe()) {
+      refuse(group, "to be replaced, these nodes need `remove_member`, `add_member` and `probe`");
+    }
+    if (std::ssize(kinds_) < traits_of(NEW_DISK).nodes_min) {
+      refuse(group + ".remove_member", "a member can be replaced only among at least three nodes");
+    }
+    launch.member = {command_of(group + ".remove_member", kind.remove_member(), launch),
+                     command_of(group + ".add_member", kind.add_member(), launch),
+                     arguments_in(group + ".join_with", kind.join_with())};
+  }
+
   void read_node(size_t number) {
     const ClusterFile::Nodes& kind = file_.nodes(kinds_[number]);
     const std::string group = fmt::format("nodes[{}]", kinds_[number]);
     enter_machine(number, number + 1);
     Launch launch = launch_of(group, kind, group + ".run", kind.run());
     launch.kind = kinds_[number];
-    launch.first_start = words(group + ".first_start", kind.first_start());
-    for (const std::string& word : launch.first_start) {
-      refuse(group + ".first_start", real_.show(word));
-    }
+    launch.first_start = arguments_in(group + ".first_start", kind.first_start());
+    read_member(group, kind, launch);
     launch.leads_when = filled(group + ".leads_when", kind.leads_when());
     launch.ready_when = filled(group + ".ready_when", kind.ready_when());
     if (kind.has_ready_when()) part_of_line(group + ".ready_when", "ready_when", launch.ready_when);

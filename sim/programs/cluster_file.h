@@ -19,6 +19,13 @@ namespace tally::sim {
 // Where the `check` program finds the history in EDN.
 inline constexpr std::string_view kHistoryPath = "/run/history.edn";
 
+// How a node is replaced with a new member.
+struct MemberCommands {
+  ProgramStart remove;
+  ProgramStart add;
+  std::vector<std::string> join_arguments;
+};
+
 // What runs on one machine. All placeholders are filled in.
 struct Launch {
   ProgramStart start;
@@ -36,6 +43,7 @@ struct Launch {
   std::optional<ProgramStart> prepare;
   std::optional<ProgramStart> probe;
   std::optional<ProgramStart> upgrade;
+  std::optional<MemberCommands> member;
   std::map<std::string, ProgramStart> actions;  // by name
 };
 
@@ -59,6 +67,7 @@ struct ClusterSetup {
   // Clauses that are only remarks after a fault of one of these kinds, or of any if there are none.
   std::multimap<std::string, std::set<FaultKind>> admitted;
   std::vector<std::string> known_failures;
+  bool may_draw_harsh_disk = true;
   bool has_given_start_time = false;
   Duration election_timeout{0};
   Duration starts_within{0};

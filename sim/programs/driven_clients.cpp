@@ -13,6 +13,7 @@
 #include "sim/programs/log_judge.h"
 #include "sim/programs/own_rules.h"
 #include "sim/programs/program_clients.h"
+#include "sim/programs/seed_themes.h"
 
 namespace tally::sim {
 namespace {
@@ -196,6 +197,9 @@ class DrivenClients final : public ProgramClients {
     programs_.say(programs_.node_count() + client, text);
     one.sent_at.reset();
     one.requests.pop_front();
+    // A client under load backs off. No checker could order thousands of unknown writes.
+    if (call.status == Call::Status::kUnknown && has_heavy_load(programs_.env.params))
+      one.rests_until = programs_.now() + programs_.setup.election_timeout / 10;
     if (client < prober())
       return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
                                      call.outcome());

@@ -82,6 +82,7 @@ Cluster::Side ProcessCluster::leaders_side() const {
 }
 
 bool ProcessCluster::begin_fault(const Fault& fault, Host& host) {
+  if (fault.kind() == NEW_DISK && !may_damage(host)) return false;
   return static_cast<ProcessHost&>(host).begin_fault(fault);
 }
 
@@ -89,10 +90,10 @@ void ProcessCluster::end_fault(const Fault& fault, Host& host) {
   static_cast<ProcessHost&>(host).end_fault(fault);
 }
 
-// The only fault with steps is UPGRADE.
-void ProcessCluster::step_fault(const Fault& /*fault*/, const std::vector<uint32_t>& targets,
+void ProcessCluster::step_fault(const Fault& fault, const std::vector<uint32_t>& targets,
                                 const std::vector<uint32_t>& /*peers*/, uint64_t /*step*/) {
-  if (upgraded_last_ != nullptr && !upgraded_last_->has_passed()) return;
+  if (fault.kind() != UPGRADE || (upgraded_last_ != nullptr && !upgraded_last_->has_passed()))
+    return;
   for (const uint32_t number : targets) {
     if (!nodes_[number]->can_upgrade()) continue;
     if (run_.story != nullptr) run_.story->mark_host_affected(number);
@@ -132,14 +133,17 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
 
 bool ProcessCluster::may_damage(const Host& host) {
   const auto is_hit = [&](const Host* one) { return one == &host || one->is_damaged(); };
-  if (2 * std::ranges::count_if(all_hosts_, is_hit) < std::ssize(all_hosts_) ||
+  const auto has_commands = [](const Launch& node) { return node.member.has_value(); };
+  const bool replaces = std::ranges::any_of(programs_.setup.nodes, has_commands);
+  if (std::ranges::count_if(all_hosts_, is_hit) <=
+          (replaces ? 1 : (std::ssize(all_hosts_) - 1) / 2) ||
       run_.spec.params.faults().damage_majority() > 0) {
     return true;
   }
-  programs_.oracles.excuse(
-      excuse::kDamageSparesQuorum,
-      fmt::format("the disk of n{} is spared, because damage hits only a minority of the nodes",
-                  host.id().value()));
+  programs_.oracles.excuse(excuse::kDamageSparesQuorum,
+                           fmt::format("the disk of n{} is spared, because {}", host.id().value(),
+                                       replaces ? "members are replaced one at a time"
+                                                : "damage hits only a minority of the nodes"));
   return false;
 }
 

@@ -41,6 +41,8 @@ ProcessHost::ProcessHost(Programs& programs, uint32_t number)
         return true;
       }) {
   program_.on_setup_complete([this] { life_.has_said_ready = has_been_up_ = true; });
+  program_.on_step(
+      [this](StepType type, std::string_view text) { return on_program_step(type, text); });
   program_.on_crash([this](const Crash& crash) {
     return failures_.take(crash, has_met_disk_error() || has_damaged_disk_);
   });
@@ -52,9 +54,11 @@ void ProcessHost::create_node() {
   notes_.clear();
   life_ = {};
   if (has_noticed_damage_) {
-    replace_disk();
+    lose_disk();
     programs_.say(number(), "gets a new disk");
   }
+  resume_replacement();
+  if (change_ == Change::kRemoving) return;
   const std::optional<ProgramStart>& prepare = program_.launch().prepare;
   if (!needs_preparing_ || !prepare) return start_program();
   ProgramStart start = *prepare;
@@ -85,12 +89,14 @@ const ProgramStart& ProcessHost::command() const {
 }
 
 void ProcessHost::start_program() {
+  if (change_ == Change::kAdding) return start_member_command();
   const Launch& launch = program_.launch();
   ProgramStart start = command();
   // An operator would repeat a first start that has not come to its end.
-  if (!has_been_up_) {
-    start.arguments.insert(start.arguments.end(), launch.first_start.begin(),
-                           launch.first_start.end());
+  const bool joins = change_ == Change::kJoining && launch.member;
+  if (joins || !has_been_up_) {
+    const auto& more = joins ? launch.member->join_arguments : launch.first_start;
+    start.arguments.insert(start.arguments.end(), more.begin(), more.end());
   }
   life_ = {.started_at = programs_.now(),
            .earlier_disk_trouble_count = program_.machine().disk_trouble_count(),
@@ -108,6 +114,7 @@ void ProcessHost::destroy_node() {
   actions_.clear();
   probe_.reset();
   preparing_.reset();
+  member_command_.reset();
   is_shielded_ = false;
 }
 
@@ -119,6 +126,7 @@ void ProcessHost::run_soon() {
 
 void ProcessHost::run_node() {
   notes_.clear();
+  if (programs_.now() == waits_at_) return set_deadline(now() + us(1));
   if (now() >= life_.killed_at) {
     exit_text_ = "is killed by its operator";
     ++programs_.remarks[life_.kill_remark];
@@ -128,7 +136,8 @@ void ProcessHost::run_node() {
   if (is_crashing()) return;
   if (!has_process()) return judge_exit();
   next = std::min({next, continue_preparing(), continue_watching()});
-  set_deadline(std::min(next, continue_errands()));
+  next = std::min(next, continue_replacement());
+  if (has_process()) set_deadline(std::min(next, continue_errands()));
 }
 
 Time ProcessHost::continue_watching() {
@@ -166,6 +175,7 @@ Time ProcessHost::continue_errands() {
   if (!probe_->has_succeeded()) return next;
   probe_.reset();
   is_checked_ = false;
+  if (change_ == Change::kJoining) end_replacement();
   return next;
 }
 
@@ -207,6 +217,9 @@ std::string ProcessHost::complaint() const {
   std::string text;
   if (preparing_) {
     text = "is not prepared: " + preparing_->failure_text();
+  } else if (is_stuck_in_replacement()) {
+    text = "is not replaced: " +
+           (change_failure_.empty() ? "its commands have not ended" : change_failure_);
   } else if (failed_start_count_ > 1 && (!has_node() || settling_time_left() > Duration(0))) {
     text = fmt::format("has failed at its last {} starts: it {}{}", failed_start_count_, exit_text_,
                        program_.last_words());
@@ -225,6 +238,8 @@ std::string ProcessHost::complaint() const {
 
 std::string ProcessHost::symptom() const {
   if (preparing_) return preparing_->symptom();
+  if (is_stuck_in_replacement())
+    return change_symptom_.empty() ? "it is not replaced" : change_symptom_;
   if (is_up() && probe_) return probe_->symptom();
   if (!has_node()) return program_.symptom();
   if (life_.was_asked_to_stop) return "it does not end after SIGTERM";
@@ -272,6 +287,7 @@ void ProcessHost::judge_exit() {
     ++programs_.remarks["a server stops after damage, and gets a new disk"];
     return;
   }
+  if (excuse_exit_in_replacement(*exit)) return;
   if (may_exit) {
     ++programs_.remarks["a server ends as may_exit allows, and is started again"];
     const bool has_failed = exit->code != 0 || exit->signal != 0;
@@ -309,22 +325,33 @@ void ProcessHost::replace_disk() {
   has_damaged_disk_ = has_noticed_damage_ = false;
 }
 
+void ProcessHost::lose_disk() {
+  replace_disk();
+  if (program_.launch().member) change_ = Change::kRemoving;
+}
+
+void ProcessHost::write_back() {
+  program_.machine().sync();
+  program_.machine().set_harsh_disk(env_.params.disk().harsh());
+}
+
 std::string ProcessHost::damage(const Fault& fault) {
   std::string what = "its disk is wiped";
   if (fault.kind() == WIPE) {
-    replace_disk();
+    lose_disk();
   } else {
     what = printable(program_.machine().damage(file_damage_of(fault)));
     has_damaged_disk_ |= !what.empty();
     programs_.has_damaged_file |= has_damaged_disk_;
   }
-  // A program does not say when it has made up for a loss, so this mark stays.
+  // A program does not say when it has made up for a loss, so only a replacement ends this.
   if (!what.empty()) first_start_after_damage_ = start_count() + 1;
   return what;
 }
 
 bool ProcessHost::begin_fault(const Fault& fault) {
   if (fault.kind() == UPGRADE) return can_upgrade();
+  if (fault.kind() == NEW_DISK) return begin_replacement();
   if (!has_node()) return false;
   run_soon();
   switch (fault.kind()) {
@@ -349,6 +376,7 @@ bool ProcessHost::begin_fault(const Fault& fault) {
                                 Errand::Rules{.name = "the action " + printable(fault.action()),
                                               .attempt_max = programs_.setup.recovers_within / 2,
                                               .is_repeated = false}));
+      take_action_step(fault.action());
       return true;
     default: return false;
   }

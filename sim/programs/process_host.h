@@ -5,6 +5,7 @@
 
 #include <list>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -39,7 +40,7 @@ class ProcessHost final : public Host {
   // Begins to find out whether the node is a working member. has_passed() then becomes true as soon
   // as the node is up and its probe has succeeded.
   void check();
-  bool has_passed() const { return !is_checked_; }
+  bool has_passed() const { return !is_checked_ && change_ == Change::kNone; }
   // Says why the node is not prepared, not up, or has not passed, without its name.
   std::string complaint() const;
   // The same in words that other runs share.
@@ -50,10 +51,12 @@ class ProcessHost final : public Host {
   // asked when it should have been up.
   bool has_fallen_silent() const;
   // Makes all its files durable.
-  void write_back() { program_.machine().sync(); }
-  // Returns true during an action, and while the operator waits for the program to end.
+  void write_back();
+  // Returns true during an action or a replacement, and while the operator waits for the program to
+  // end.
   bool occupies_operator() const {
-    return !actions_.empty() || (has_node() && life_.killed_at != kNever);
+    return !actions_.empty() || change_ != Change::kNone ||
+           (has_node() && life_.killed_at != kNever);
   }
 
   const Program& program() const { return program_; }
@@ -72,7 +75,10 @@ class ProcessHost final : public Host {
   void set_seed(uint64_t seed) override;
   std::string damage(const Fault& fault) override;
   bool has_node() const override { return program_.machine().is_running(); }
-  bool has_process() const override { return preparing_ || has_node(); }
+  bool has_process() const override {
+    return preparing_ || has_node() || (member_command_ && change_ != Change::kLeaving);
+  }
+  bool can_wait_at_step() const override { return true; }
   Duration restart_delay() const override { return programs_.setup.election_timeout / 2; }
   std::string exit_text() const override { return exit_text_; }
 
@@ -88,12 +94,36 @@ class ProcessHost final : public Host {
     uint64_t election = 0;  // Programs::election_count when it last said that it leads
   };
 
+  // How far the node's replacement with a new member has come. Whatever fails leads to kRemoving.
+  enum class Change : uint8_t {
+    kNone,
+    kLeaving,   // `remove_member` runs beside the program
+    kRemoving,  // it runs alone
+    kRemoved,   // the next start is on a new disk
+    kAdding,    // `prepare` runs, and then `add_member`
+    kJoining,   // the program runs, and has not passed its probe
+  };
+
+  // ---- process_members.cpp
+  bool begin_replacement();
+  void resume_replacement();
+  void start_member_command();
+  Time continue_replacement();
+  bool excuse_exit_in_replacement(const ProgramExit& exit);
+  void end_replacement();
+  bool is_stuck_in_replacement() const;
+
+  // ---- process_steps.cpp
+  bool on_program_step(StepType type, std::string_view text);
+  void take_action_step(const std::string& name);
+
   void create_node() override;
   void destroy_node() override;
   void run_node() override;
   const ProgramStart& command() const;
   void start_program();
   void replace_disk();
+  void lose_disk();
   Time continue_preparing();
   Time continue_errands();
   void read_log(std::string_view line);
@@ -116,11 +146,18 @@ class ProcessHost final : public Host {
   bool has_been_up_ = false;
   bool is_upgraded_ = false;
   bool is_checked_ = false;  // see check()
+  Change change_ = Change::kNone;
+  std::string change_failure_;  // the last setback of the replacement, and its symptom
+  std::string change_symptom_;
+  VirtualTime waits_at_ = VirtualTime::min();  // for a fault at a step
+  VirtualTime spared_until_{};                 // see NodeStep::is_spared
+  std::set<std::string> error_steps_;
   Program program_;
   FailureWatch failures_{programs_, program_};
   // These end with the program's processes.
   std::optional<Errand> preparing_;
   std::optional<Errand> probe_;
+  std::optional<Errand> member_command_;
   std::list<std::pair<std::string, Errand>> actions_;  // with their names
 };
 

@@ -82,15 +82,18 @@ void ProcessCluster::enter(Phase phase) {
   const VirtualTime last_entered_at = std::exchange(entered_at_, now);
   deadline_ = now + setup.recovers_within + (phase < Phase::kTest ? setup.starts_within : ms(0));
   switch (phase) {
-    case Phase::kPrepare:
-    case Phase::kComeUp: break;
+    case Phase::kPrepare: break;
+    case Phase::kComeUp:
+      for (const auto& node : nodes_) node->restart_after_disk_error();
+      break;
     case Phase::kFirstStart:
       run_.faults.schedule(/*in_first_start=*/true);
       deadline_ = now;
       for (const Fault& fault : run_.spec.plan) {
         if (!fault.trigger().first_start()) continue;
-        deadline_ =
-            std::max(deadline_, now + ms(fault.trigger().at_ms() + fault.duration_ms() + 1));
+        const Trigger& trigger = fault.trigger();
+        const int64_t latest_ms = trigger.at_ms() + trigger.deadline_ms() + trigger.after_ms();
+        deadline_ = std::max(deadline_, now + ms(latest_ms + fault.duration_ms() + 1));
       }
       break;
     case Phase::kSetUp:

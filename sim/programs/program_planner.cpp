@@ -15,7 +15,9 @@
 #include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/step_faults.h"
 #include "sim/programs/gray_failures.h"
+#include "sim/programs/seed_themes.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {
@@ -124,7 +126,8 @@ void add_first_start_faults(const Subject& subject, uint64_t seed, const Params&
                             std::vector<Fault>& plan) {
   PlanStyle style;
   Params even = params;
-  for (const FaultKind kind : {CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION}) {
+  for (const FaultKind kind :
+       {CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION, SYNC_FAILS, DISK_FULL}) {
     if (weight_of(params.faults(), kind) == 0 || !can_be_drawn(subject, params, kind)) continue;
     style.kinds.push_back(kind);
     set_weight(*even.mutable_faults(), kind, 1);
@@ -139,6 +142,11 @@ void add_first_start_faults(const Subject& subject, uint64_t seed, const Params&
         plan.emplace_back(draw_fault(seed, even, style, fault_id, at_ms, at_ms + election_ms));
     fault.set_id(std::ssize(plan));
     fault.mutable_trigger()->set_first_start(true);
+    if (fault.kind() == PAUSE || fault.kind() == PARTITION) continue;
+    // Between its steps, a node can only lose what it has not synced.
+    if (takes_down(fault) && fault.kind() != KILL && drawer.chance("any time", 60)) continue;
+    if (drawer.chance("from the start", 60)) fault.mutable_trigger()->set_at_ms(0);
+    aim_at_rare_step(seed, 3 * election_ms, fault);
   }
 }
 
@@ -199,7 +207,8 @@ class ProgramPlanner final : public Planner {
     faults.set_interval_ms(election_ms() * drawer.one_of("faults.interval_ms", {6, 10, 16}) / 10);
     faults.set_length_ms_max(election_ms() * drawer.one_of("faults.length_ms_max", {1, 3, 4}));
     faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 30}));
-    if (draw_weights(subject, drawer, params)) window_ms = std::max(window_ms, 6 * election_ms());
+    const bool is_gray = draw_weights(subject, drawer, params);
+    if (is_gray) window_ms = std::max(window_ms, 6 * election_ms());
     if (faults.upgrade() > 0) window_ms += election_ms() * node_count();
     params.set_duration_ms(faults.calm_start_ms() + window_ms + faults.calm_end_ms());
     Params::Workload& workload = *params.mutable_workload();
@@ -207,6 +216,7 @@ class ProgramPlanner final : public Planner {
     workload.set_get_percent(drawer.one_of("workload.get_percent", {30, 50}));
     workload.set_think_us_max(election_ms() *
                               drawer.one_of("workload.think_us_max", {100, 200, 400}));
+    if (!is_gray) draw_themes(subject, *setup_, drawer, params);
     if (!setup_->requests.empty()) workload.set_names(workload.names() + 1);
     obey_requests(workload);
     return params;
@@ -221,13 +231,13 @@ class ProgramPlanner final : public Planner {
       add_details(seed, drawer, fault_id, fault);
     };
     std::vector<Fault> plan;
-    if (std::ranges::all_of(kGrayFailureKinds,
+    if (params.faults().rare_paths() == 0 && !has_heavy_load(params) &&
+        std::ranges::all_of(kGrayFailureKinds,
                             [&](FaultKind one) { return style.has_kind(one); })) {
       plan = draw_gray_failures(seed, params, style.has_note(NoteKind::became_leader));
     }
-    if (plan.empty()) plan = draw_plan(seed, params, style);
+    if (plan.empty()) plan = draw_themed_plan(seed, params, style, can_hit_first_start(params));
     if (upgrades) add_upgrade(seed, params, plan);
-    add_effective_fault(seed, params, style, plan);
     if (setup_->shows_readiness()) add_first_start_faults(subject, seed, params, plan);
     return plan;
   }
@@ -254,8 +264,12 @@ class ProgramPlanner final : public Planner {
       return {"has aim, which needs the files of Tally", "aim"};
     }
     if (!fault.trigger().first_start()) return {};
-    if (fault.kind() == UPGRADE) return {"cannot have first_start", "trigger.first_start"};
-    if (!fault.trigger().has_at_ms()) return {"has first_start, so it needs at_ms", "trigger"};
+    if (fault.kind() == UPGRADE || fault.kind() == NEW_DISK)
+      return {"cannot have first_start", "trigger.first_start"};
+    const Trigger& trigger = fault.trigger();
+    if (!trigger.has_at_ms() && !(trigger.when().has_step() && trigger.has_deadline_ms())) {
+      return {"has first_start, so it needs at_ms, or a step and deadline_ms", "trigger"};
+    }
     if (!has_end(fault) && !traits_of(fault.kind()).is_instant) {
       return {"has first_start, so it needs duration_ms", "trigger.first_start"};
     }
@@ -267,6 +281,13 @@ class ProgramPlanner final : public Planner {
   int64_t election_ms() const { return setup_->election_timeout / ms(1); }
 
   int64_t calm_start_ms(const Params& params) const { return setup_->calm_start(params) / ms(1); }
+
+  // Without `ready_when`, nobody knows if the arguments of `first_start` must be given again.
+  bool can_hit_first_start(const Params& params) const {
+    const auto is_plain = [](const Launch& node) { return node.first_start.empty(); };
+    return !has_stages(params) && !setup_->shows_readiness() &&
+           std::ranges::all_of(setup_->nodes, is_plain);
+  }
 
   // The weights of the file's own requests also decide how many are reads.
   void obey_requests(Params::Workload& workload) const {
@@ -288,6 +309,11 @@ class ProgramPlanner final : public Planner {
       const int64_t which =
           drawer.between(fault_id, FaultAspect::kAction, 0, std::ssize(actions) - 1);
       fault.set_action(std::next(actions.begin(), which)->first);
+    }
+    if (fault.kind() == NEW_DISK) {
+      fault.clear_period_ms();
+      fault.clear_duration_ms();
+      return;
     }
     if (!traits_of(fault.kind()).damages_disk) return;
     // All damage of a run hits the same minority.
@@ -322,7 +348,8 @@ class ProgramPlanner final : public Planner {
 void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetup>& setup) {
   subject.planner = std::make_shared<ProgramPlanner>(setup);
   declare_world(subject);
-  declare(subject, {"boot_seed", "disk.harsh", "disk.written_back", "network.duplicate_ppm"});
+  declare(subject, {"boot_seed", "disk.harsh", "disk.written_back", "network.duplicate_ppm",
+                    "faults.rare_paths"});
   if (setup->shows_readiness()) declare(subject, {"faults.first_start"});
   for (const FaultKind kind : setup->faults) {
     // A scenario may have a partition of a single node, to cut off the clients.

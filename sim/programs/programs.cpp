@@ -16,6 +16,7 @@
 #include "sim/programs/own_rules.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 
@@ -113,7 +114,7 @@ MachineOptions Program::options(SimDisk* disk) {
                             std::ranges::count(programs_.all, number_, &Program::number)),
                         .tcp = env.tcp,
                         .disk = disk,
-                        .has_harsh_disk = env.params.disk().harsh(),
+                        .has_harsh_disk = has_harsh_boot(env.params),
                         .processor_count = launch_.processor_count,
                         .memory_bytes = launch_.memory_bytes,
                         .yield_points = launch_.yield_points,
@@ -141,6 +142,11 @@ MachineOptions Program::options(SimDisk* disk) {
     if (!crash_listener_ || !crash_listener_(crash))
       ++programs_.remarks["the process " + text_of(crash)];
   };
+  if (number_ < programs_.node_count()) {
+    chosen.on_step = [this](StepType type, std::string_view text) {
+      return step_listener_(type, text);
+    };
+  }
   chosen.observer = &recorder_;
   return chosen;
 }

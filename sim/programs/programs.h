@@ -107,6 +107,10 @@ class Program {
   void on_crash(std::function<bool(const Crash&)> listener) {
     crash_listener_ = std::move(listener);
   }
+  // See MachineOptions::on_step. Only nodes take steps.
+  void on_step(std::function<bool(StepType, std::string_view)> listener) {
+    step_listener_ = std::move(listener);
+  }
 
  private:
   MachineOptions options(SimDisk* disk);
@@ -119,6 +123,7 @@ class Program {
   const LineReader reader_;
   std::function<void()> setup_listener_;
   std::function<bool(const Crash&)> crash_listener_;
+  std::function<bool(StepType, std::string_view)> step_listener_;
   ProgramLog log_;
   ProgramLog coloured_log_;  // the same lines with their colour codes
   Recorder recorder_{programs_, number_};

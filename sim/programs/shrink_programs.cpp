@@ -151,6 +151,7 @@ class ProgramSteps {
     try_suspects();
     reduce_faults();
     share_boot();
+    shrinker_.loosen_steps();
     reduce_operations();
     end_early();
     reduce_to_minimum();
@@ -199,7 +200,7 @@ class ProgramSteps {
     const Change timed = [&](RunSpec& spec) {
       for (int i = 0; const int64_t begun_ns : record.begun_ns()) {
         Trigger& trigger = *spec.plan[static_cast<size_t>(i++)].mutable_trigger();
-        if (!trigger.has_when() || begun_ns < 0) continue;
+        if (!trigger.has_when() || trigger.when().has_step() || begun_ns < 0) continue;
         trigger.Clear();
         trigger.set_at_ms(begun_ns / kMillion + 1);
       }

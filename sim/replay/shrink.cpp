@@ -138,6 +138,7 @@ class UsualSteps {
   void shrink_thoroughly(const RunRecord& record) {
     if (is_server_level(best_.params)) cut_server_run(record);
     const bool has_changed = find_smaller_run() || is_server_level(best_.params);
+    if (has_changed) shrinker_.name_steps();
     replace_random_with_recorded(has_changed ? shrinker_.record_best() : record);
     if (is_server_level(best_.params)) restage_culprits();
     reduce_nodes(kReseedCount);
@@ -147,6 +148,7 @@ class UsualSteps {
     for (int round = 0; round < kRoundsMax; ++round) {
       const std::string before = best_text();
       reduce(round < kCoarseRounds ? Thoroughness::kCoarse : Thoroughness::kOneMinimal);
+      shrinker_.loosen_steps();
       try_ending_variants(kEndingSearchEventsMax);
       if (round >= kCoarseRounds && best_text() == before) break;
     }
@@ -280,7 +282,8 @@ class UsualSteps {
     // Try to give each fault a fixed start time. For example, "crash when node 2 becomes leader"
     // turns into "crash at 350 ms".
     for (size_t position = 0; position < std::min(begun_count, best_.plan.size()); ++position) {
-      if (!best_.plan[position].trigger().has_when()) continue;
+      const Trigger& trigger = best_.plan[position].trigger();
+      if (!trigger.has_when() || trigger.when().has_step()) continue;
       const int64_t begun_ns = record.begun_ns(static_cast<int>(position));
       if (begun_ns < 0) continue;
       for (const int64_t at_ms : {begun_ns / 1'000'000, begun_ns / 1'000'000 + 1}) {

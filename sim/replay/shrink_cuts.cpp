@@ -22,6 +22,10 @@ bool renumber_condition(Fault& fault, Renumber renumber) {
     when.mutable_appended()->set_node(renumber(when.appended().node()));
     return when.appended().node() > 0;
   }
+  if (when.step().has_node()) {
+    when.mutable_step()->set_node(renumber(when.step().node()));
+    return when.step().node() > 0;
+  }
   if (when.has_note() && when.note().has_node()) {
     when.mutable_note()->set_node(renumber(when.note().node()));
     return when.note().node() > 0;

@@ -8,6 +8,7 @@ namespace tally::sim {
 std::vector<int64_t> time_points(const RunSpec& spec) {
   std::set<int64_t> points;
   for (const Fault& fault : spec.plan) {
+    if (fault.trigger().when().has_step()) points.insert(fault.trigger().from_ms());
     // Skip faults that have no fixed start time, such as "crash when node 2 becomes leader".
     if (!fault.trigger().has_at_ms()) continue;
     points.insert(fault.trigger().at_ms());
@@ -24,6 +25,8 @@ std::vector<int64_t> time_points(const RunSpec& spec) {
 void move_earlier(RunSpec& spec, int64_t from_ms, int64_t by_ms) {
   for (Fault& fault : spec.plan) {
     Trigger& trigger = *fault.mutable_trigger();
+    if (trigger.when().has_step() && trigger.from_ms() >= from_ms)
+      trigger.set_from_ms(trigger.from_ms() - by_ms);
     if (!trigger.has_at_ms()) continue;
     const int64_t at_ms = trigger.at_ms();
     if (at_ms >= from_ms) {
@@ -58,6 +61,10 @@ std::vector<TimeField> time_fields(RunSpec& spec) {
     if (fault.trigger().has_at_ms()) {
       fields.push_back({[one] { return one->trigger().at_ms(); },
                         [one](int64_t value) { one->mutable_trigger()->set_at_ms(value); }});
+    }
+    if (fault.trigger().when().has_step() && fault.trigger().has_from_ms()) {
+      fields.push_back({[one] { return one->trigger().from_ms(); },
+                        [one](int64_t value) { one->mutable_trigger()->set_from_ms(value); }});
     }
     if (fault.trigger().has_after_ms()) {
       fields.push_back({[one] { return one->trigger().after_ms(); },

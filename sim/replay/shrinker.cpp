@@ -26,6 +26,7 @@ ShrinkResult Shrinker::run(const std::string& expected, const std::function<void
         fmt::format("the run fails with '{}', not with the expected '{}'", found, expected);
   }
   if (!result.error.empty()) return result;
+  name_steps();
   steps();
   result.minimal = !is_out_of_time_;
   result.without = try_each_removal();
@@ -71,6 +72,41 @@ RunRecord Shrinker::record_best() {
   return simulate({recording}).front().record;
 }
 
+void Shrinker::name_steps() {
+  const auto picks = [](const Fault& fault) { return fault.trigger().when().step().has_pick(); };
+  if (std::ranges::none_of(best_.plan, picks)) return;
+  const RunRecord record =
+      best_result_.record.trigger().empty() ? record_best() : best_result_.record;
+  for (size_t i = 0; const Trigger& named : record.trigger())
+    *best_.plan[i++].mutable_trigger() = named;
+  RunSpec rest = best_;
+  if (std::erase_if(rest.plan, picks) == 0 || hooks_.out_of_time()) return;
+  rest.record = true;
+  RunResult result = simulate({rest}).front();
+  if (!fails_alike(result)) return;
+  best_.plan = std::move(rest.plan);
+  best_result_ = std::move(result);
+}
+
+void Shrinker::loosen_steps() {
+  step = "simplify steps";
+  for (size_t i = 0; i < best_.plan.size(); ++i) {
+    if (!best_.plan[i].trigger().when().has_step()) continue;
+    const auto loosen = [&](const auto& change) {
+      accept_first(std::vector<Change>{[&](RunSpec& spec) {
+        Trigger& trigger = *spec.plan[i].mutable_trigger();
+        change(trigger, *trigger.mutable_when()->mutable_step());
+      }});
+    };
+    loosen([](Trigger& trigger, StepSeen& seen) {
+      trigger.clear_from_ms();
+      seen.clear_count();
+    });
+    loosen([](Trigger&, StepSeen& seen) { seen.clear_after(); });
+    loosen([](Trigger&, StepSeen& seen) { seen.clear_node(); });
+  }
+}
+
 // Simulates the candidates, unless the time is up.
 void Shrinker::learn(std::span<const Candidate> candidates) {
   if (hooks_.out_of_time()) return;
@@ -87,6 +123,7 @@ void Shrinker::learn(std::span<const Candidate> candidates) {
     kept.checkpoints = std::vector<uint64_t>();
     kept.marks = std::vector<uint16_t>();
     kept.inputs.clear();
+    kept.work.steps.clear();
   }
 }
 

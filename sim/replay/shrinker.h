@@ -33,6 +33,11 @@ class Shrinker {
   bool is_out_of_time() const { return is_out_of_time_; }
   // Simulates best() again, for what it has drawn.
   RunRecord record_best();
+  // Lets the faults name the steps that they have picked, and removes those that have picked none.
+  // Otherwise, each change of the run would move them.
+  void name_steps();
+  // Lets each fault at a step say no more about it than the failure needs.
+  void loosen_steps();
 
   // Returns how `candidate` ends, or null if it is invalid or the time is up.
   const RunResult* result_of(const RunSpec& candidate) { return look_up(candidate_of(candidate)); }

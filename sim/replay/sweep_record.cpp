@@ -70,6 +70,13 @@ void add_work_in(const dom::element& summary, Work& work) {
         attempts.*kAttemptFields[i] += number_in(row, table.columns[i]);
     }
   }
+  dom::object steps;
+  if (summary["work"]["steps"].get(steps) != simdjson::SUCCESS) return;
+  for (const auto& [name, row] : steps) {
+    StepRow& total = work.steps[std::string(name)];
+    total.count += number_in(row, "taken");
+    add_counts(row, "faults", total.faults);
+  }
 }
 
 FailedRun failure_from(const dom::element& line, RunResult::Verdict verdict) {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "core/text.h"
 #include "core/user_text.h"
@@ -14,6 +15,11 @@ namespace tally::sim {
 void add_work(const Work& work, Work& sum) {
   for (const WorkTable& table : kWorkTables) {
     for (const auto& [name, attempts] : work.*table.rows) (sum.*table.rows)[name].add(attempts);
+  }
+  for (const auto& [name, row] : work.steps) {
+    StepRow& total = sum.steps[name];
+    total.count += row.count;
+    for (const auto& [kind, count] : row.faults) total.faults[kind] += count;
   }
 }
 
@@ -62,6 +68,39 @@ std::string work_text(const Work& work) {
   return idle.empty() ? text : text + "faults that no program has noticed: " + idle + "\n";
 }
 
+std::string step_coverage_text(const StepTable& steps) {
+  constexpr size_t kNamedMax = 20;
+  if (steps.empty()) return {};
+  std::map<std::string, uint64_t> met;
+  // The verbs take turns, so that the many lines of a log hide no call on the disk.
+  std::map<std::string, uint64_t> verb_counts;
+  std::multimap<uint64_t, std::string> missed;
+  for (const auto& [name, row] : steps) {
+    for (const auto& [kind, count] : row.faults) ++met[kind];
+    if (row.faults.empty()) missed.emplace(verb_counts[name.substr(0, name.find(' '))]++, name);
+  }
+  std::string shares;
+  for (const auto& [kind, count] : met) {
+    const uint64_t percent = 100 * count / steps.size();
+    add_to_list(
+        shares, ", ",
+        fmt::format("{} {} %", printable(kind), percent > 0 ? std::to_string(percent) : "<1"));
+  }
+  std::string text =
+      fmt::format("{} of {} met a fault{}{}\n", with_commas(steps.size() - missed.size()),
+                  counted(steps.size(), "step"), shares.empty() ? "" : ": ", shares);
+  if (missed.empty()) return text;
+  std::set<std::string> named;
+  for (const auto& [rank, name] : missed) {
+    if (named.size() < kNamedMax) named.insert(name);
+  }
+  text += "steps that met none:\n";
+  for (const std::string& name : named) text += fmt::format("  {}\n", printable(name));
+  if (named.size() == missed.size()) return text;
+  return text + fmt::format("  and {} more; --json lists all steps\n",
+                            with_commas(missed.size() - named.size()));
+}
+
 Json work_json(const Work& work) {
   Json all = Json::object();
   for (const WorkTable& table : kWorkTables) {
@@ -75,7 +114,10 @@ Json work_json(const Work& work) {
     }
     all.add(table.name, rows);
   }
-  return all;
+  Json steps = Json::object();
+  for (const auto& [name, row] : work.steps)
+    steps.add(name, Json::object({{"taken", row.count}, {"faults", Json::object_of(row.faults)}}));
+  return all.add("steps", steps);
 }
 
 }  // namespace tally::sim

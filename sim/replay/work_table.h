@@ -32,6 +32,8 @@ std::vector<std::string> neglected_faults(const Work& work);
 
 // Whole lines, or "".
 std::string work_text(const Work& work);
+// Says which share of the steps has met which faults, and names those that have met none.
+std::string step_coverage_text(const StepTable& steps);
 Json work_json(const Work& work);
 
 }  // namespace tally::sim

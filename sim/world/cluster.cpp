@@ -9,7 +9,8 @@
 namespace tally::sim {
 
 void Cluster::power_on() {
-  for (const Host* host : all_hosts_) {
+  for (Host* host : all_hosts_) {
+    host->on_step([this, host](const NodeStep& step) { return run_.faults.on_step(*host, step); });
     run_.hosts.queue.push(VirtualTime(), EventKind::kStart, host->number());
   }
 }

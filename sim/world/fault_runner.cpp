@@ -62,7 +62,9 @@ void FaultRunner::begin(size_t position) {
   const Fault& fault = env_.plan[position];
   const FaultScope scope = traits_of(fault.kind()).scope;
   FaultState& state = fault_states_[position];
-  const bool lacks_leader = env_.cluster.leader() == nullptr;
+  const bool is_for_leader = std::ranges::any_of(
+      fault.target(), [](const Target& one) { return one.has_role() && one.role() == LEADER; });
+  const bool lacks_leader = is_for_leader && env_.cluster.leader() == nullptr;
   const uint64_t damage_count_before = damage_count_;
   bool effective = resolve_targets(position);
   std::vector<uint32_t> unaffected;
@@ -82,14 +84,12 @@ void FaultRunner::begin(size_t position) {
                              takes_down(fault) && damage_count_ == damage_count_before;
   std::string text;
   if (env_.narrator.is_enabled()) {
-    text = fault_text(fault) + roles_text(fault, state.targets, state.peers);
+    text = fault_text(fault) + roles_text(fault, state.targets, state.peers) + step_text(position);
     for (size_t i = 0; effective && i < unaffected.size(); ++i) {
       text += fmt::format("{} n{}", i == 0 ? "; this has no effect on" : ",", unaffected[i] + 1);
     }
     if (is_only_crash) text += "; nothing is damaged, so this is only a crash";
-    const bool is_for_leader = std::ranges::any_of(
-        fault.target(), [](const Target& one) { return one.has_role() && one.role() == LEADER; });
-    if (is_for_leader && lacks_leader && effective) {
+    if (lacks_leader && effective) {
       text += "; no node leads, so the fault hits the node with the highest term";
     }
   }
@@ -146,7 +146,12 @@ void FaultRunner::begin(size_t position) {
 // records which other kinds of faults are active at the same time.
 void FaultRunner::count_fired(size_t position) {
   const FaultKind kind = env_.plan[position].kind();
-  count_fired_as(kind, fault_states_[position].begun_at);
+  const FaultState& state = fault_states_[position];
+  count_fired_as(kind, state.begun_at);
+  if (state.passage && state.subject && contains(state.targets, *state.subject) &&
+      env_.plan[position].trigger().after_ms() == 0) {
+    steps_.count_fault(*state.passage, kind);
+  }
   for (size_t other = 0; other < fault_states_.size(); ++other) {
     const Fault& fault = env_.plan[other];
     // True if `fault` is active now. Faults without a duration, such as clock jumps, never count as
@@ -396,7 +401,10 @@ bool FaultRunner::apply_to_host(const Fault& fault, Host& host) {
     case DISK_STALL:
     case DISK_FULL: return true;
     case CRASH_POINT:
-    case SYNC_FAILS: return host.has_node() || fault.has_ordinal();
+    case SYNC_FAILS:
+      // A node takes its first steps before it counts as running.
+      return host.has_node() || fault.has_ordinal() ||
+             (fault.trigger().when().has_step() && host.state() == Host::State::kUp);
     case BIT_ROT:
     case MISDIRECTED_WRITE:
     case READ_ERROR:
@@ -527,6 +535,7 @@ void FaultRunner::start_node(Host& host) {
   }
   env_.narrator.forget_causes(host);
   if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "starts");
+  steps_.on_start(host.number());
   host.start();
   if (host.is_shielded()) set_disk_faults(host);
   if (host.has_node()) {

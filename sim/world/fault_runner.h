@@ -2,7 +2,7 @@
 // it hits, such as the current leader. It then applies the fault until it ends. It knows the
 // faults of links, disks, clocks and power, and leaves all other kinds to the Cluster.
 //
-// FaultRunner uses no random numbers: all random choices were made before the run began.
+// FaultRunner never sees the seed: all random choices were made before the run began.
 #pragma once
 
 #include <array>
@@ -23,6 +23,7 @@
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
 #include "sim/world/sim_network.h"
+#include "sim/world/step_counts.h"
 #include "sim/world/story.h"
 
 namespace tally::sim {
@@ -63,6 +64,9 @@ class FaultRunner {
   void on_note(const Host& host, NoteKind kind, NodeId peer) {
     if (note_waiter_counts_[static_cast<size_t>(kind)] > 0) count_note(host, kind, peer);
   }
+  // Call this before a node changes its disk, and after its other steps. Returns true if a fault
+  // begins at this very time, for which the node should wait if it can.
+  bool on_step(const Host& host, const NodeStep& step);
   // Call this after each event of the run. Schedules the faults whose conditions became true in
   // this event.
   void after_event() {
@@ -110,6 +114,10 @@ class FaultRunner {
   // Returns the time at which each fault began, as its trigger counts, in the order of the plan.
   // The time is -1 for a fault that never began.
   std::vector<int64_t> begun_ns() const;
+  // If the fault has picked a step, returns a trigger that names it, and gives the same run.
+  // Otherwise returns its own.
+  Trigger named_trigger(size_t position) const;
+  StepTable step_table() const { return steps_.table(); }
 
  private:
   // The state of one fault in the plan.
@@ -138,6 +146,7 @@ class FaultRunner {
     // elected, this is the new leader. Scenario files call this host SUBJECT.
     std::optional<uint32_t> subject;
     NodeId noted_peer;
+    std::optional<StepCounts::Passage> passage;  // of the step that has triggered the fault
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;
     // The hosts on the other side of a network fault. For example, a partition separates `targets`
@@ -160,6 +169,11 @@ class FaultRunner {
   void cancel_fault(size_t position, const std::string& reason);
   bool resolve_targets(size_t position);
   bool resolve(const Target& target, const FaultState& state, std::vector<uint32_t>& found) const;
+
+  // ---- fault_steps.cpp
+  bool waits_for(size_t position, const Host& host, const NodeStep& step,
+                 const StepCounts::Passage& passage) const;
+  std::string step_text(size_t position) const;
 
   // ---- fault_runner.cpp: lets faults act on hosts and links
   void choose_links(size_t position);
@@ -191,6 +205,9 @@ class FaultRunner {
   // The faults whose start condition, such as "a leader is elected", has just become true. They
   // have not been scheduled yet. Each element is an index into the list of planned faults.
   std::vector<size_t> due_faults_;
+  std::vector<size_t> step_waiters_;  // the positions of the faults that wait for a step
+  StepCounts steps_;
+  VirtualTime step_origin_{};  // of the faults that were scheduled last
   bool stopped_ = false;
   bool has_begun_ = false;
   uint64_t no_effect_count_ = 0;

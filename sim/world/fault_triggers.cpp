@@ -12,6 +12,8 @@
 namespace tally::sim {
 
 void FaultRunner::schedule(bool in_first_start) {
+  step_origin_ = env_.queue.now();
+  steps_.begin_period();
   for (size_t position = 0; position < env_.plan.size(); ++position) {
     if (env_.plan[position].trigger().first_start() != in_first_start) continue;
     schedule_fault(position, env_.queue.now());
@@ -19,6 +21,8 @@ void FaultRunner::schedule(bool in_first_start) {
 }
 
 void FaultRunner::schedule_stage(VirtualTime origin, uint64_t stage) {
+  step_origin_ = origin;
+  if (stage == 0) steps_.begin_period();
   for (size_t position = 0; position < env_.plan.size(); ++position) {
     const Fault& fault = env_.plan[position];
     const bool is_due = std::cmp_equal(earliest_ms(fault) / stage_ms(env_.params), stage);
@@ -39,6 +43,9 @@ void FaultRunner::schedule_fault(size_t position, VirtualTime origin) {
     state.note = parse_note_kind(note.name());
     state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, note.count()));
     ++note_waiter_counts_[static_cast<size_t>(*state.note)];
+  } else if (trigger.when().has_step()) {
+    state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, trigger.when().step().count()));
+    step_waiters_.push_back(position);
   } else {
     ++condition_waiter_count_;
   }
@@ -76,6 +83,7 @@ void FaultRunner::check_conditions() {
     const FaultState& state = fault_states_[position];
     if (!state.armed || state.note) continue;
     const Trigger& trigger = env_.plan[position].trigger();
+    if (trigger.when().has_step()) continue;
     if (env_.queue.now() < state.origin + ms(trigger.from_ms())) continue;
     if (trigger.has_deadline_ms() && env_.queue.now() > state.origin + ms(trigger.deadline_ms())) {
       cancel_fault(position, "by its deadline");
@@ -106,7 +114,7 @@ void FaultRunner::disarm(size_t position) {
   state.armed = false;
   if (state.note) {
     --note_waiter_counts_[static_cast<size_t>(*state.note)];
-  } else {
+  } else if (std::erase(step_waiters_, position) == 0) {
     --condition_waiter_count_;
   }
 }
@@ -118,7 +126,7 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   ++no_effect_count_;
   const Fault& fault = env_.plan[position];
   if (!first_untriggered_) first_untriggered_ = position;
-  if (!env_.narrator.is_enabled()) return;
+  if (!env_.narrator.is_enabled() || fault.trigger().when().step().has_pick()) return;
   env_.narrator.write_line(
       {env_.queue.now(),
        {Who::kFault},

@@ -17,6 +17,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -144,6 +145,13 @@ class Host : public tally::Clock, private SimDiskHost {
   // REQUIRES: the host has crashed during a disk call at least once.
   DiskPoint last_crash_point() const { return *last_crash_point_; }
 
+  // `listener` is FaultRunner::on_step().
+  void on_step(std::function<bool(const NodeStep&)> listener) {
+    step_listener_ = std::move(listener);
+  }
+  // Returns false if the node's code always runs to the end of its turn.
+  virtual bool can_wait_at_step() const { return false; }
+
   // Each function below passes an event to the node. It returns true if the node has handled the
   // event and is still alive. An event that the node has only queued for later does not count as
   // handled.
@@ -217,6 +225,10 @@ class Host : public tally::Clock, private SimDiskHost {
   // Called when a write or a sync has completed, before the node learns of it.
   virtual void after_disk_change(std::string_view /*file*/) {}
 
+  // Returns true if the node should wait for a fault.
+  bool take_step(const NodeStep& step) {
+    return step_listener_ && state_ != State::kDown && !crashing_ && step_listener_(step);
+  }
   bool request_wake();
   uint64_t election_seed() const;
   // When the last pause has ended.
@@ -250,6 +262,10 @@ class Host : public tally::Clock, private SimDiskHost {
   void disk_schedule(uint64_t op_id, Duration delay) override;
   uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect, uint64_t key) override;
   void disk_point(DiskPoint point, std::string_view file) override;
+  void disk_step(StepType type, std::string_view verb, std::string_view file,
+                 std::string_view new_name) override {
+    take_step({type, disk_step_name(verb, file, new_name)});
+  }
   void disk_synced(std::string_view /*file*/, uint64_t /*offset*/,
                    std::string_view /*bytes*/) override {}
 
@@ -294,6 +310,7 @@ class Host : public tally::Clock, private SimDiskHost {
   // Events that arrived while the host was paused, in order.
   std::vector<Event> deferred_events_;
 
+  std::function<bool(const NodeStep&)> step_listener_;
   bool disk_stalled_ = false;
   CrashPoints crash_points_;
   std::array<uint64_t, 4> point_counts_{};

@@ -261,6 +261,7 @@ void SimDisk::start_read(std::string_view name, uint64_t offset, size_t length, 
 }
 
 void SimDisk::create(std::string_view name, DiskToken token) {
+  host_.disk_step(StepType::kGrowth, "create", name, {});
   DiskStatus status = find(name) == kNone ? DiskStatus::kOk : DiskStatus::kExists;
   if (status == DiskStatus::kOk && is_copy_on_write_ && free_bytes() == 0) {
     status = DiskStatus::kNoSpace;
@@ -273,6 +274,7 @@ void SimDisk::create(std::string_view name, DiskToken token) {
 }
 
 void SimDisk::rename(std::string_view from, std::string_view to, DiskToken token) {
+  host_.disk_step(StepType::kChange, "rename", from, to);
   const uint32_t slot = find(from);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   if (!begin_call(DiskCall::kRename, from, kNone, status)) return;
@@ -285,6 +287,7 @@ void SimDisk::rename(std::string_view from, std::string_view to, DiskToken token
 }
 
 void SimDisk::remove(std::string_view name, DiskToken token) {
+  host_.disk_step(StepType::kChange, "remove", name, {});
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   if (!begin_call(DiskCall::kRemove, name, kNone, status)) return;
@@ -293,6 +296,7 @@ void SimDisk::remove(std::string_view name, DiskToken token) {
 }
 
 void SimDisk::sync_directory(DiskToken token) {
+  if (content_ == nullptr) host_.disk_step(StepType::kSync, "sync", {}, {});
   DiskStatus status = DiskStatus::kOk;
   if (!begin_call(DiskCall::kSyncDirectory, {}, kNone, status)) return;
   enqueue(DiskCall::kSyncDirectory, kNone, token, status,
@@ -301,6 +305,7 @@ void SimDisk::sync_directory(DiskToken token) {
 
 void SimDisk::write(std::string_view name, uint64_t offset, std::span<const std::byte> data,
                     DiskToken token) {
+  host_.disk_step(StepType::kGrowth, "write", name, {});
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   const uint64_t end = offset + data.size();
@@ -325,6 +330,7 @@ void SimDisk::write(std::string_view name, uint64_t offset, std::span<const std:
 }
 
 void SimDisk::truncate(std::string_view name, uint64_t size, DiskToken token) {
+  host_.disk_step(StepType::kChange, "truncate", name, {});
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   if (slot != kNone && size > files_[slot].size && size - files_[slot].size > free_bytes()) {
@@ -343,6 +349,7 @@ void SimDisk::truncate(std::string_view name, uint64_t size, DiskToken token) {
 }
 
 void SimDisk::sync(std::string_view name, DiskToken token) {
+  host_.disk_step(StepType::kSync, "sync", name, {});
   const uint32_t slot = find(name);
   DiskStatus status = slot == kNone ? DiskStatus::kNotFound : DiskStatus::kOk;
   if (!begin_call(DiskCall::kSync, name, slot, status)) return;

@@ -66,6 +66,7 @@
 #include <vector>
 
 #include "core/env.h"
+#include "sim/world/step.h"
 
 namespace tally::sim {
 
@@ -141,6 +142,9 @@ class SimDiskHost {
   // Called just before and after each write or sync. The host can simulate a crash here by calling
   // SimDisk::freeze(). `file` may be empty for directory operations.
   virtual void disk_point(DiskPoint point, std::string_view file) = 0;
+  // Called first in each call that changes the disk, with the arguments of disk_step_name().
+  virtual void disk_step(StepType /*type*/, std::string_view /*verb*/, std::string_view /*file*/,
+                         std::string_view /*new_name*/) {}
   // Called for each write that a sync has just made durable, oldest first. Not called for unsynced
   // writes that survive a crash by luck.
   virtual void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) = 0;

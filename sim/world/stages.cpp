@@ -22,6 +22,7 @@ bool has_same_boot(const RunSpec& a, const RunSpec& b) {
     return params;
   };
   return is_same(boot_params(a.params), boot_params(b.params)) &&
+         has_harsh_boot(a.params) == has_harsh_boot(b.params) &&
          std::ranges::equal(a.noise, b.noise, is_same);
 }
 
@@ -55,9 +56,7 @@ void take_test_params(const Params& from, Params& to) {
   to.mutable_workload()->set_clients(client_count);
   *to.mutable_network() = from.network();
   to.mutable_tcp()->set_split_percent(from.tcp().split_percent());
-  const bool is_harsh = to.disk().harsh();
   *to.mutable_disk() = from.disk();
-  to.mutable_disk()->set_harsh(is_harsh);
 }
 
 std::optional<uint64_t> last_common_stage(const RunSpec& a, const RunSpec& b) {

@@ -22,6 +22,10 @@ inline bool has_stages(const Params& params) { return params.boot_seed() > 0; }
 inline int64_t stage_ms(const Params& params) {
   return std::max<int64_t>(1, params.raft().election_timeout_ms() / 2);
 }
+// A boot that ends with all files written back cannot tell a harsh disk from another.
+inline bool has_harsh_boot(const Params& params) {
+  return params.disk().harsh() && !(has_stages(params) && params.disk().written_back());
+}
 // No stage before this time needs to know the fault.
 inline int64_t earliest_ms(const Fault& fault) {
   return fault.trigger().has_at_ms() ? fault.trigger().at_ms() : fault.trigger().from_ms();

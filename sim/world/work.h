@@ -1,4 +1,4 @@
-// What a run or a sweep of real programs has got done, of all that its cluster file asks for.
+// What a run or a sweep has got done: the steps of its nodes, and what a cluster file asks for.
 #pragma once
 
 #include <cstdint>
@@ -21,10 +21,17 @@ struct Attempts {
 };
 using AttemptsByName = std::map<std::string, Attempts>;
 
+struct StepRow {
+  uint64_t count = 0;
+  std::map<std::string, uint64_t> faults;  // that began at this step and had an effect, by kind
+};
+using StepTable = std::map<std::string, StepRow>;
+
 struct Work {
   AttemptsByName requests;  // that began before healing: answered, failed, unknown
   AttemptsByName actions;   // succeeded, failed, interrupted
   AttemptsByName faults;    // that began: with an effect, without
+  StepTable steps;
 };
 
 }  // namespace tally::sim

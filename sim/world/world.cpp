@@ -175,16 +175,13 @@ bool World::dispatch(const Event& event) {
     case EventKind::kSocketsReady:
     case EventKind::kDisk: dispatch_to_host(event); break;
     case EventKind::kSegment: on_segment(event); break;
-    case EventKind::kFault:
-      faults_.begin(event.a);
-      if (result_.first_fault_event == 0 && faults_.has_begun()) {
-        result_.first_fault_event = event_count_;
-      }
-      break;
+    case EventKind::kFault: faults_.begin(event.a); break;
     case EventKind::kFaultStep: faults_.step(event.a); break;
     case EventKind::kFaultEnd: faults_.end(event.a); break;
     default: cluster_->on_event(event); break;
   }
+  if (result_.first_fault_event == 0 && faults_.has_begun())
+    result_.first_fault_event = event_count_;
   cluster_->record(digest_);
   digest_.end_event(event_count_);
   print_trail();
@@ -289,6 +286,8 @@ void World::fill_counts() {
   result_.faults_without_effect = faults_.no_effect_count();
   result_.excuses = oracles_.excuses();
   result_.answers = oracles_.answer_counts();
+  if (spec_.subject.parameters.contains("faults.rare_paths"))
+    result_.work.steps = faults_.step_table();
   cluster_->fill_counts();
   if (!spec_.record) return;
   RunRecord& record = result_.record;
@@ -297,6 +296,7 @@ void World::fill_counts() {
     *record.add_operation() = operation;
   }
   for (const int64_t begun_ns : faults_.begun_ns()) record.add_begun_ns(begun_ns);
+  for (size_t i = 0; i < spec_.plan.size(); ++i) *record.add_trigger() = faults_.named_trigger(i);
 }
 
 RunResult World::result_of_failed_check(const std::string& message) {

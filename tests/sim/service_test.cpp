@@ -132,8 +132,8 @@ TEST(SecondBlows, EndedKeysAreUsedAgain) {
             passing_run(text + "0 } }").committed_count * 5 / 4);
 }
 
-TEST(SecondBlows, RarePathsAddFaultsThatWaitForNotesButNoKindThatIsSwitchedOff) {
-  std::set<std::string> notes;
+TEST(SecondBlows, RarePathsAddFaultsThatWaitForStepsButNoKindThatIsSwitchedOff) {
+  std::set<FaultKind> kinds;
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     RunSpec with;
     RunSpec without;
@@ -148,12 +148,12 @@ TEST(SecondBlows, RarePathsAddFaultsThatWaitForNotesButNoKindThatIsSwitchedOff) 
     draw("0", without);
     EXPECT_GE(with.plan.size(), without.plan.size() + 8) << seed;
     for (size_t i = without.plan.size(); i < with.plan.size(); ++i) {
-      notes.insert(with.plan[i].trigger().when().note().name());
+      if (with.plan[i].trigger().when().step().has_pick()) kinds.insert(with.plan[i].kind());
       EXPECT_NE(with.plan[i].kind(), PAUSE) << seed;
     }
   }
-  EXPECT_TRUE(notes.contains("disk_error"));
-  EXPECT_GT(notes.size(), 20u);
+  EXPECT_TRUE(kinds.contains(SYNC_FAILS));
+  EXPECT_GT(kinds.size(), 10u);
 }
 
 }  // namespace

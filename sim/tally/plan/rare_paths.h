@@ -1,9 +1,5 @@
-// A bug on a rare path often does no harm until something else happens right afterwards. So a
-// random run picks some rare notes (core/note.h), provokes each with the faults that lead to it,
-// and follows it with a second blow: a further fault at that node or its peer, at once or a little
-// later, and requests.
-//
-// All of this consists of ordinary faults with triggers, so it is replayed and shrunk like them.
+// A bug on a rare path often does no harm until something else happens right afterwards. So faults
+// wait for the rare steps of Tally's nodes, and hit that node or its peer, often with requests.
 #pragma once
 
 #include <cstdint>
@@ -13,9 +9,9 @@
 
 namespace tally::sim {
 
-// Appends the faults for Params.faults.rare_paths paths. A kind whose weight `asked` sets to 0 is
-// not used.
-void add_rare_paths(uint64_t seed, const Params& params, const Params& asked,
-                    const PlanStyle& style, std::vector<Fault>& plan);
+// Appends the faults for Params.faults.rare_paths. A kind whose weight `asked` sets to 0 is not
+// used.
+void add_rare_paths(uint64_t seed, const Params& params, const Params& asked, PlanStyle style,
+                    std::vector<Fault>& plan);
 
 }  // namespace tally::sim

@@ -14,6 +14,7 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/progress.h"
+#include "sim/plan/step_faults.h"
 #include "sim/tally/plan/rare_paths.h"
 #include "sim/tally/plan/strain.h"
 #include "sim/tally/plan/variations.h"
@@ -38,7 +39,7 @@ Params with_drawn_length(uint64_t seed, Params params) {
 Params with_own_draws(uint64_t seed, Params params) {
   const ParamDrawer drawer(seed);
   Params::Faults& faults = *params.mutable_faults();
-  faults.set_rare_paths(drawer.one_of("faults.rare_paths", {0, 1, 2, 4}));
+  faults.set_rare_paths(drawer.one_of("faults.rare_paths", {0, 3, 6, 12}));
   faults.set_idle(drawer.one_of("faults.idle", {0, 0, 0, 1}));
   params.mutable_workload()->set_again_percent(drawer.one_of("workload.again_percent", {0, 0, 10}));
   params.set_service_ms(params.raft().election_timeout_ms() *
@@ -237,6 +238,7 @@ class TallyPlanner final : public Planner {
     };
     std::vector<Fault> plan = draw_plan(seed, params, style);
     ensure_effective_fault(seed, params, plan);
+    aim_crash_points(seed, params, plan);
     add_rare_paths(seed, params, asked.params(), style, plan);
     if (asked.swarm() && asked.fault().empty()) {
       add_first_growth(params, plan);

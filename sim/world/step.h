@@ -1,0 +1,32 @@
+// A step is something that a node does, and that has a name without numbers (docs/steps.md).
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "core/types.h"
+
+namespace tally::sim {
+
+// Decides which faults make sense at a step.
+enum class StepType : uint8_t {
+  kReport,  // a line of the log, a note, or the start of an action
+  kGrowth,  // a change of the disk that may need room
+  kChange,  // any other
+  kSync,
+};
+
+struct NodeStep {
+  StepType type = StepType::kReport;
+  std::string_view name;
+  NodeId peer = kNoNode;  // that a note names
+  // The node may be about to end by itself, and a random fault must not hide that.
+  bool is_spared = false;
+};
+
+// Such as "rename wal-#.tmp wal-#". Paths begin at the node's data directory, which itself is "".
+std::string disk_step_name(std::string_view verb, std::string_view path,
+                           std::string_view new_path = {});
+
+}  // namespace tally::sim

@@ -1,0 +1,73 @@
+#include "sim/world/step_counts.h"
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/draw.h"
+#include "sim/plan/plan.h"
+#include "sim/plan/streams.h"
+
+namespace tally::sim {
+namespace {
+
+// An error or a crash point needs a call of its own kind.
+bool can_begin_at(const Fault& fault, StepType type) {
+  if (fault.kind() == DISK_FULL) return type == StepType::kGrowth;
+  if (fault.kind() == SYNC_FAILS) return type == StepType::kSync;
+  if (fault.kind() != CRASH_POINT) return true;
+  const bool needs_sync = fault.point() == BEFORE_SYNC || fault.point() == AFTER_SYNC;
+  return type != StepType::kReport && needs_sync == (type == StepType::kSync);
+}
+
+}  // namespace
+
+void StepCounts::begin_period() {
+  ++period_;
+  place_counts_ = {};
+}
+
+StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_t at_ms) {
+  const uint64_t hash = XXH3_64bits(step.name.data(), step.name.size());
+  const auto [known, is_new] =
+      step_by_hash_.try_emplace(hash, static_cast<uint32_t>(steps_.size()));
+  if (is_new) steps_.push_back({std::string(step.name), hash});
+  ++steps_[known->second].row.count;
+  const uint32_t after = std::exchange(last_steps_.at(host), known->second);
+  const uint64_t key = draw(hash, host, steps_[after].hash);
+  Place& place = place_by_hash_[key];
+  const bool is_first = std::exchange(place.period, period_) != period_;
+  if (is_first) ++place_counts_[static_cast<size_t>(step.type)];
+  if (std::exchange(place.at_ms, at_ms) != at_ms || is_first) place.count_in_ms = 0;
+  return {step.type, known->second, after, key, ++place.count, at_ms, ++place.count_in_ms};
+}
+
+bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
+  if (!can_begin_at(fault, passage.type)) return false;
+  const auto pick = static_cast<uint64_t>(fault.trigger().when().step().pick());
+  uint64_t place_count = 0;
+  for (size_t type = 0; type < place_counts_.size(); ++type) {
+    if (can_begin_at(fault, static_cast<StepType>(type))) place_count += place_counts_[type];
+  }
+  // At first, all places are new. Some faults are patient, so that they get past the first few.
+  place_count = std::max(place_count, uint64_t{8} << pick % 4);
+  const uint64_t bits =
+      draw(pick, static_cast<uint64_t>(Stream::kStep), passage.place, passage.count);
+  return scale(bits, passage.count * place_count) == 0;
+}
+
+void StepCounts::count_fault(const Passage& passage, FaultKind kind) {
+  ++steps_[passage.step].row.faults[fault_name(kind)];
+}
+
+StepTable StepCounts::table() const {
+  StepTable all;
+  for (const Known& step : steps_) {
+    if (step.row.count > 0) all.emplace(step.name, step.row);
+  }
+  return all;
+}
+
+}  // namespace tally::sim

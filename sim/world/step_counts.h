@@ -1,0 +1,65 @@
+// StepCounts counts the steps of a run, and has the rule by which a fault finds a rare one.
+//
+// A place is a step of one node after one other step. A waiting fault begins at the nth passage of
+// a place with the chance 1 / (n * s), where s counts the places so far at which it could begin. So
+// a place that is passed once gets nearly as many faults as one that is passed all the time.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "sim/plan/scenario.pb.h"
+#include "sim/world/step.h"
+#include "sim/world/work.h"
+
+namespace tally::sim {
+
+class StepCounts {
+ public:
+  struct Passage {
+    StepType type;
+    uint32_t step;  // for name()
+    uint32_t after;
+    uint64_t place;  // a hash
+    uint64_t count;  // of this place, with this one
+    int64_t at_ms;
+    int64_t count_in_ms;
+  };
+
+  // Times count from a new origin, and the places so far no longer count for s.
+  void begin_period();
+  void on_start(uint32_t host) { last_steps_.at(host) = 0; }
+  Passage pass(uint32_t host, const NodeStep& step, int64_t at_ms);
+  // Applies the rule. The result is a hash of the fault's StepSeen.pick, the place and n.
+  bool picks(const Fault& fault, const Passage& passage) const;
+  void count_fault(const Passage& passage, FaultKind kind);
+
+  // The step 0 is the start of a node, and has the name "".
+  const std::string& name(uint32_t step) const { return steps_[step].name; }
+  StepTable table() const;
+
+ private:
+  struct Known {
+    std::string name;
+    uint64_t hash = 0;
+    StepRow row = {};
+  };
+  struct Place {
+    uint64_t count = 0;
+    uint64_t period = UINT64_MAX;  // this and the next are of the last passage
+    int64_t at_ms = 0;
+    int64_t count_in_ms = 0;
+  };
+
+  std::vector<Known> steps_ = std::vector<Known>(1);
+  std::unordered_map<uint64_t, uint32_t> step_by_hash_;
+  std::unordered_map<uint64_t, Place> place_by_hash_;
+  std::array<uint32_t, 9> last_steps_{};    // by host
+  std::array<uint64_t, 4> place_counts_{};  // in this period, by StepType
+  uint64_t period_ = 0;
+};
+
+}  // namespace tally::sim
