@@ -45,7 +45,7 @@ void aim_at_steps(const Subject& subject, const ParamDrawer& drawer, Params& par
     if (has(kind)) set_weight(faults, kind, weight);
   }
   if (has(ACTION)) faults.set_action(drawer.one_of("steps.action", {0, 16, 40}));
-  faults.set_rare_paths(drawer.one_of("faults.rare_paths", {3, 6, 12}));
+  faults.set_rare_paths(drawer.one_of("faults.rare_paths", {3, 10, 20}));
   faults.set_aimed_percent(0);
   lengthen_to(5 * params.raft().election_timeout_ms(), params);
 }
@@ -97,6 +97,11 @@ void draw_themes(const Subject& subject, const ClusterSetup& setup, const ParamD
                  Params& params) {
   if (drawer.chance("steps", 50)) aim_at_steps(subject, drawer, params);
   if (!setup.has_free_clients && drawer.chance("load", 5)) add_load(subject, drawer, params);
+  // A replacement takes several elections, and many servers refuse it while they are in trouble.
+  if (params.faults().new_disk() > 0) {
+    lengthen_to(16 * params.raft().election_timeout_ms(), params);
+    params.mutable_faults()->set_interval_ms(2 * params.faults().interval_ms());
+  }
   // Otherwise, the seed could not share its boot.
   const bool fits = params.disk().written_back() || !has_stages(params);
   if (setup.may_draw_harsh_disk && fits && drawer.chance("disk.harsh", 20))
@@ -122,6 +127,13 @@ std::vector<Fault> draw_themed_plan(uint64_t seed, Params params, const PlanStyl
     if (params.nodes() >= 3) add_absence(seed, params, style, window_ms * 2 / 3, plan);
     faults.set_calm_start_ms(faults.calm_start_ms() + window_ms * 2 / 3);
     if (!plan.empty()) for_steps = params;
+  } else if (style.has_kind(NEW_DISK)) {
+    PlanStyle replacement = style;
+    replacement.kinds = {NEW_DISK};
+    plan.push_back(draw_fault(seed, params, replacement, 0, faults.calm_start_ms(), end_ms));
+    faults.set_calm_start_ms(faults.calm_start_ms() +
+                             ParamDrawer(seed).between("head start", 0, window_ms / 2));
+    for_steps = params;
   }
   for (Fault& fault : draw_plan(seed, params, style)) {
     if (faults.rare_paths() == 0 || !waits_for_steps(fault.kind()))

@@ -26,7 +26,7 @@ bool can_begin_at(const Fault& fault, StepType type) {
 
 void StepCounts::begin_period() {
   ++period_;
-  place_counts_ = {};
+  place_counts_ = step_counts_ = {};
 }
 
 StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_t at_ms) {
@@ -35,6 +35,8 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
       step_by_hash_.try_emplace(hash, static_cast<uint32_t>(steps_.size()));
   if (is_new) steps_.push_back({std::string(step.name), hash});
   ++steps_[known->second].row.count;
+  if (std::exchange(steps_[known->second].period, period_) != period_)
+    ++step_counts_[static_cast<size_t>(step.type)];
   const uint32_t after = std::exchange(last_steps_.at(host), known->second);
   const uint64_t key = draw(hash, host, steps_[after].hash);
   Place& place = place_by_hash_[key];
@@ -47,15 +49,18 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
 bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   if (!can_begin_at(fault, passage.type)) return false;
   const auto pick = static_cast<uint64_t>(fault.trigger().when().step().pick());
-  uint64_t place_count = 0;
-  for (size_t type = 0; type < place_counts_.size(); ++type) {
-    if (can_begin_at(fault, static_cast<StepType>(type))) place_count += place_counts_[type];
+  const bool counts_places = pick % 3 == 0;
+  const auto& counts = counts_places ? place_counts_ : step_counts_;
+  uint64_t variety = 0;
+  for (size_t type = 0; type < counts.size(); ++type) {
+    if (can_begin_at(fault, static_cast<StepType>(type))) variety += counts[type];
   }
-  // At first, all places are new. Some faults are patient, so that they get past the first few.
-  place_count = std::max(place_count, uint64_t{8} << pick % 4);
-  const uint64_t bits =
-      draw(pick, static_cast<uint64_t>(Stream::kStep), passage.place, passage.count);
-  return scale(bits, passage.count * place_count) == 0;
+  // At first, all steps are new. Some faults are patient, so that they get past the first few.
+  const uint64_t patience = fault.trigger().from_ms() == 0 ? pick % 5 : 0;
+  variety = std::max(variety / 2, uint64_t{6} << patience);
+  const uint64_t count = counts_places ? passage.count : steps_[passage.step].row.count;
+  const uint64_t bits = draw(pick, static_cast<uint64_t>(Stream::kStep), passage.place, count);
+  return scale(bits, count * variety) == 0;
 }
 
 void StepCounts::count_fault(const Passage& passage, FaultKind kind) {

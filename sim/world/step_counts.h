@@ -1,8 +1,9 @@
 // StepCounts counts the steps of a run, and has the rule by which a fault finds a rare one.
 //
-// A place is a step of one node after one other step. A waiting fault begins at the nth passage of
-// a place with the chance 1 / (n * s), where s counts the places so far at which it could begin. So
-// a place that is passed once gets nearly as many faults as one that is passed all the time.
+// The nth time that a step is taken, a waiting fault begins with the chance 1 / (n * s), where s
+// is half the number of steps so far at which it could begin. So a step that is taken once gets
+// nearly as many faults as one that is taken all the time. Some faults count places instead: a step
+// of one node after one other step. That tells the sync of a compaction from that of each write.
 #pragma once
 
 #include <array>
@@ -29,7 +30,7 @@ class StepCounts {
     int64_t count_in_ms;
   };
 
-  // Times count from a new origin, and the places so far no longer count for s.
+  // Times count from a new origin, and what was so far no longer counts for s.
   void begin_period();
   void on_start(uint32_t host) { last_steps_.at(host) = 0; }
   Passage pass(uint32_t host, const NodeStep& step, int64_t at_ms);
@@ -46,6 +47,7 @@ class StepCounts {
     std::string name;
     uint64_t hash = 0;
     StepRow row = {};
+    uint64_t period = UINT64_MAX;  // of the last passage
   };
   struct Place {
     uint64_t count = 0;
@@ -59,6 +61,7 @@ class StepCounts {
   std::unordered_map<uint64_t, Place> place_by_hash_;
   std::array<uint32_t, 9> last_steps_{};    // by host
   std::array<uint64_t, 4> place_counts_{};  // in this period, by StepType
+  std::array<uint64_t, 4> step_counts_{};
   uint64_t period_ = 0;
 };
 

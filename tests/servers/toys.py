@@ -53,6 +53,11 @@ def fault(kind, at_ms, node=1, more="duration_ms: 50"):
             f"target {{ node: {node} }} {more} }}\n")
 
 
+def at_step(kind, step, more="duration_ms: 20", trigger=""):
+    return (f"fault {{ kind: {kind} trigger {{ when {{ step {{ {step} }} }} {trigger} }} "
+            f"target {{ role: SUBJECT }} {more} }}\n")
+
+
 def operations(*requests):
     """One client asks these, 20 ms apart."""
     return "".join(f'operation {{ client: 0 at_us: {20000 * number} request: "{text}" }}\n'

@@ -50,6 +50,20 @@ RunSpec drawn_for(const Subject& subject, uint64_t seed,
   return spec;
 }
 
+TEST(Subject, SomeSeedsSendThousandsOfRequestsWhileANodeIsAway) {
+  const Subject subject = some_programs();
+  int count = 0;
+  for (uint64_t seed = 1; seed <= 400; ++seed) {
+    const RunSpec spec = drawn_for(subject, seed);
+    const Params::Workload& load = spec.params.workload();
+    const Fault& first = spec.plan.front();
+    const int64_t request_count = 2000 * first.duration_ms() * load.clients() / load.think_us_max();
+    if (first.kind() == KILL && request_count > 1000) ++count;
+  }
+  EXPECT_GE(count, 8);
+  EXPECT_LE(count, 40);
+}
+
 TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
   for (const bool shows_leader : {false, true}) {
     Subject subject = some_programs();

@@ -235,7 +235,8 @@ TEST(Determinism, AFaultWithNoEffectDoesNotChangeTheResults) {
 TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
   size_t compared = 0;
   for (const uint64_t seed : seeds_with_faults(effort(6))) {
-    RunSpec spec = swarm_spec(seed, {"faults.aimed_percent=0", "faults.rare_paths=0"});
+    RunSpec spec =
+        swarm_spec(seed, {"faults.aimed_percent=0", "faults.rare_paths=0", "faults.crash_point=0"});
     const RunResult with_fault = run(spec);
     const int64_t last_ms = spec.plan.back().trigger().at_ms();
     spec.plan.pop_back();
@@ -259,10 +260,10 @@ TEST(Plan, LeavingOneFaultOutChangesNothingBeforeIt) {
 TEST(Plan, ALongerRunBeginsWithTheSameFaults) {
   // A 20-second run should begin with the same faults as a 10-second run. Faults that wait for an
   // event are an exception, because their deadline depends on the length of the run. So turn them
-  // off (aimed_percent and rare_paths).
-  const std::vector<std::string> open_end = {"faults.interval_ms=300", "faults.calm_end_ms=0",
+  // off (aimed_percent, rare_paths and crash_point).
+  const std::vector<std::string> open_end = {"faults.interval_ms=300",  "faults.calm_end_ms=0",
                                              "faults.length_ms_max=10", "faults.aimed_percent=0",
-                                             "faults.rare_paths=0"};
+                                             "faults.rare_paths=0",     "faults.crash_point=0"};
   std::vector<std::string> longer = open_end;
   longer.push_back("duration_ms=20000");
   std::vector<std::string> shorter = open_end;
