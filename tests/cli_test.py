@@ -492,6 +492,7 @@ class CliTest(unittest.TestCase):
         self.assertRegex(lines[1], r"^[\d,]+ events \(median [\d,]+ per seed\)")
         for line in lines[2:]:
             self.assertRegex(line, "^(declined or excused|not tested, because it happened in no)"
+                                   "|^[0-9]+ of [0-9]+ steps met a fault|^steps that met none: "
                                    "|^[0-9,]+ answers were checked for safety; [0-9,]+ of them, "
                                    "in the last phase, also had to succeed$")
 

@@ -51,7 +51,8 @@ PlanError note_error(const NoteSeen& note, const Params& params) {
 PlanError step_error(const StepSeen& step, const Params& params) {
   const std::string field = "trigger.when.step";
   if (step.has_pick() ? step.has_name() : step.name().empty()) {
-    return {"needs either the name of its step, such as \"sync wal-#\", or a pick", field};
+    return {"needs either the name of its step, such as \"sync wal-#\", or a pick, and not both",
+            field};
   }
   if (step.has_count() && step.count() < 1) {
     return {"needs a step count of at least 1", field + ".count"};

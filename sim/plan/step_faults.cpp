@@ -1,6 +1,7 @@
 #include "sim/plan/step_faults.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/param_drawer.h"
@@ -66,6 +67,16 @@ void add_step_faults(uint64_t seed, const Params& params, const PlanStyle& style
       fault.mutable_trigger()->set_after_ms(
           drawer.between("after", 1, 1 + election_ms / drawer.one_of("span", {1, 10, 100})));
     }
+    if (fault.kind() != SYNC_FAILS || !style.has_kind(CRASH_POINT) || drawer.chance("alone", 40))
+      continue;
+    // Only this shows what a swallowed error has lost. Both wait for a sync, and pick the same.
+    Fault loss = fault;
+    loss.set_id(std::ssize(plan) + 1);
+    loss.set_kind(CRASH_POINT);
+    loss.set_point(AFTER_SYNC);
+    loss.set_duration_ms(1 + election_ms / 2);
+    loss.mutable_trigger()->set_after_ms(drawer.between("after", 1, 1 + election_ms / 2));
+    plan.push_back(std::move(loss));
   }
 }
 

@@ -4,11 +4,7 @@
 namespace tally::sim::os {
 namespace {
 
-std::string below_data(const std::string& path) {
-  return path.substr(std::min(path.size(), std::string_view("/data/").size()));
-}
-
-std::string below_data(const Found& at) { return below_data(at.directory->path() + "/" + at.name); }
+std::string found_path(const Found& at) { return at.directory->path() + "/" + at.name; }
 
 void offer_step(Kernel& kernel, StepType type, const std::string& name) {
   kernel.may_take_step = false;
@@ -19,13 +15,13 @@ void offer_step(Kernel& kernel, StepType type, const std::string& name) {
 
 void Kernel::before_change(StepType type, std::string_view verb, const Inode& file) {
   if (!may_take_step || file.place != Inode::Place::kDisk) return;
-  offer_step(*this, type, disk_step_name(verb, below_data(file.path())));
+  offer_step(*this, type, disk_step_name(verb, file.path()));
 }
 
 void Kernel::before_change(StepType type, std::string_view verb, const Found& at, const Found* to) {
   if (!may_take_step || at.directory->place != Inode::Place::kDisk) return;
   offer_step(*this, type,
-             disk_step_name(verb, below_data(at), to != nullptr ? below_data(*to) : ""));
+             disk_step_name(verb, found_path(at), to != nullptr ? found_path(*to) : ""));
 }
 
 void Kernel::after_line(std::string_view line) {

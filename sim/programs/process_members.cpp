@@ -74,6 +74,7 @@ bool ProcessHost::excuse_exit_in_replacement(const ProgramExit& exit) {
     ++programs_.remarks["a server ends while it is removed: " + program_.symptom()];
   }
   exit_text_ += ", as it may while it is replaced";
+  member_command_.reset();
   change_ = Change::kRemoving;
   return true;
 }

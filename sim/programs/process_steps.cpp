@@ -1,6 +1,4 @@
 // The part of ProcessHost that makes steps of what its program does.
-#include <algorithm>
-
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/programs/process_host.h"
@@ -11,13 +9,17 @@ namespace {
 // Returns "" for a line without words, and for one of a stack trace.
 std::string line_step_name(std::string_view line) {
   constexpr int kWordCountMax = 12;
-  const size_t first = line.find_first_not_of(" \t");
-  if (first == line.npos || (first > 0 && (line[first] < '0' || line[first] > '9'))) return {};
-  std::string shape = shape_of_line(trimmed(line));
+  // Some loggers pad their level or their time.
+  const bool has_time = trimmed(line).find_first_of("0123456789") == 0;
+  if ((line.starts_with('\t') || line.starts_with("  ")) && !has_time) return {};
+  std::string name;
   int count = 0;
-  const auto ends_last_word = [&](char c) { return c == ' ' && ++count == kWordCountMax; };
-  shape.erase(std::ranges::find_if(shape, ends_last_word), shape.end());
-  return shape.empty() ? shape : "print " + shape;
+  for (const std::string& word : words_in(shape_of_line(line))) {
+    const bool is_number = word.size() >= 4 && word.find_first_not_of("abcdef") == word.npos &&
+                           word != "added" && word != "dead";
+    if (!is_number && ++count <= kWordCountMax) name += " " + word;
+  }
+  return name.empty() ? name : "print" + name;
 }
 
 }  // namespace

@@ -15,7 +15,7 @@ namespace {
 // The kinds that wait for steps, with their weights.
 constexpr std::pair<FaultKind, int64_t> kStepKinds[] = {
     {KILL, 16},         {CRASH, 4},     {CRASH_ALL, 4},   {CRASH_POINT, 2},
-    {SYNC_FAILS, 2},    {DISK_FULL, 2}, {STOP, 1},        {PAUSE, 1},
+    {SYNC_FAILS, 3},    {DISK_FULL, 2}, {STOP, 1},        {PAUSE, 1},
     {STALL_THREADS, 2}, {PARTITION, 1}, {RESET_LINKS, 1}, {RESET_CLIENTS, 1}};
 // The ways to be away, the best first: clients notice at once that a process is gone.
 constexpr FaultKind kAbsences[] = {KILL, STOP, CRASH, PARTITION, PAUSE};
@@ -95,8 +95,9 @@ void add_absence(uint64_t seed, const Params& params, const PlanStyle& style, in
 
 void draw_themes(const Subject& subject, const ClusterSetup& setup, const ParamDrawer& drawer,
                  Params& params) {
-  if (drawer.chance("steps", 50)) aim_at_steps(subject, drawer, params);
-  if (!setup.has_free_clients && drawer.chance("load", 5)) add_load(subject, drawer, params);
+  const bool has_load = !setup.has_free_clients && drawer.chance("load", 5);
+  if (drawer.chance("steps", has_load ? 80 : 50)) aim_at_steps(subject, drawer, params);
+  if (has_load) add_load(subject, drawer, params);
   // A replacement takes several elections, and many servers refuse it while they are in trouble.
   if (params.faults().new_disk() > 0) {
     lengthen_to(16 * params.raft().election_timeout_ms(), params);
@@ -144,6 +145,11 @@ std::vector<Fault> draw_themed_plan(uint64_t seed, Params params, const PlanStyl
   PlanStyle at_steps = style;
   std::erase_if(at_steps.kinds, [](FaultKind kind) { return !waits_for_steps(kind); });
   add_step_faults(seed, for_steps, at_steps, plan);
+  for (Fault& fault : plan) {
+    if (!has_heavy_load(params) || !fault.trigger().when().has_step()) continue;
+    StepSeen& step = *fault.mutable_trigger()->mutable_when()->mutable_step();
+    step.set_pick(with_manner(step.pick(), PickManner::kSeldom));
+  }
   // A late fault stops no protocol from being reached, and shows what the others have left behind.
   if (faults.rare_paths() > 0) faults.set_calm_start_ms(end_ms - 1 - (window_ms - 1) / 8);
   add_effective_fault(seed, params, style, plan);

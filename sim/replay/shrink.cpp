@@ -138,7 +138,6 @@ class UsualSteps {
   void shrink_thoroughly(const RunRecord& record) {
     if (is_server_level(best_.params)) cut_server_run(record);
     const bool has_changed = find_smaller_run() || is_server_level(best_.params);
-    if (has_changed) shrinker_.name_steps();
     replace_random_with_recorded(has_changed ? shrinker_.record_best() : record);
     if (is_server_level(best_.params)) restage_culprits();
     reduce_nodes(kReseedCount);
@@ -294,6 +293,10 @@ class UsualSteps {
         if (kept) break;
       }
     }
+    // These have picked no step so far, but might after any change.
+    RunSpec named = best_;
+    const auto picks = [](const Fault& fault) { return fault.trigger().when().step().has_pick(); };
+    if (std::erase_if(named.plan, picks) > 0) accept(named);
     // The run can end at the violation, because nothing that happens afterwards matters.
     const int64_t end_ms = std::min(failed_at_ms(), best_.params.duration_ms());
     accept_change([&](RunSpec& spec) {

@@ -26,7 +26,7 @@ ShrinkResult Shrinker::run(const std::string& expected, const std::function<void
         fmt::format("the run fails with '{}', not with the expected '{}'", found, expected);
   }
   if (!result.error.empty()) return result;
-  name_steps();
+  name_steps(best_result_.record);
   steps();
   result.minimal = !is_out_of_time_;
   result.without = try_each_removal();
@@ -69,23 +69,15 @@ std::vector<RunResult> Shrinker::simulate(const std::vector<RunSpec>& specs) {
 RunRecord Shrinker::record_best() {
   RunSpec recording = best_;
   recording.record = true;
-  return simulate({recording}).front().record;
+  RunRecord record = simulate({recording}).front().record;
+  name_steps(record);
+  return record;
 }
 
-void Shrinker::name_steps() {
-  const auto picks = [](const Fault& fault) { return fault.trigger().when().step().has_pick(); };
-  if (std::ranges::none_of(best_.plan, picks)) return;
-  const RunRecord record =
-      best_result_.record.trigger().empty() ? record_best() : best_result_.record;
+// This gives the same run. With its picks, each change of the run would move the faults.
+void Shrinker::name_steps(const RunRecord& record) {
   for (size_t i = 0; const Trigger& named : record.trigger())
     *best_.plan[i++].mutable_trigger() = named;
-  RunSpec rest = best_;
-  if (std::erase_if(rest.plan, picks) == 0 || hooks_.out_of_time()) return;
-  rest.record = true;
-  RunResult result = simulate({rest}).front();
-  if (!fails_alike(result)) return;
-  best_.plan = std::move(rest.plan);
-  best_result_ = std::move(result);
 }
 
 void Shrinker::loosen_steps() {

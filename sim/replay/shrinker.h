@@ -31,11 +31,8 @@ class Shrinker {
   const RunSpec& best() const { return best_; }
   const RunResult& best_result() const { return best_result_; }
   bool is_out_of_time() const { return is_out_of_time_; }
-  // Simulates best() again, for what it has drawn.
+  // Simulates best() again, for what it has drawn. Its faults then name the steps that they picked.
   RunRecord record_best();
-  // Lets the faults name the steps that they have picked, and removes those that have picked none.
-  // Otherwise, each change of the run would move them.
-  void name_steps();
   // Lets each fault at a step say no more about it than the failure needs.
   void loosen_steps();
 
@@ -67,6 +64,7 @@ class Shrinker {
   std::optional<Candidate> candidate_of(const RunSpec& spec) const;
   std::optional<Candidate> changed(const Change& change) const;
   std::vector<RunResult> simulate(const std::vector<RunSpec>& specs);
+  void name_steps(const RunRecord& record);
   void learn(std::span<const Candidate> candidates);
   const RunResult* look_up(const std::optional<Candidate>& candidate);
   bool keep_if_alike(std::optional<Candidate> candidate);

@@ -1,6 +1,7 @@
 #include "sim/replay/work_table.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>
@@ -94,10 +95,9 @@ std::string step_coverage_text(const StepTable& steps) {
   for (const auto& [rank, name] : missed) {
     if (named.size() < kNamedMax) named.insert(name);
   }
-  text += "steps that met none:\n";
-  for (const std::string& name : named) text += fmt::format("  {}\n", printable(name));
-  if (named.size() == missed.size()) return text;
-  return text + fmt::format("  and {} more; --json lists all steps\n",
+  text += printable(fmt::format("steps that met none: {}", fmt::join(named, "; ")));
+  if (named.size() == missed.size()) return text + "\n";
+  return text + fmt::format("; and {} more, which --json lists\n",
                             with_commas(missed.size() - named.size()));
 }
 

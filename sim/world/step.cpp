@@ -17,13 +17,22 @@ std::string_view steady_part(std::string_view word) {
   const std::string_view letters(word.begin(), std::ranges::find_if(word, kIsDigit));
   const std::string_view rest = word.substr(letters.size());
   const bool is_hex = std::ranges::all_of(letters, kIsHexLetter);
-  const bool is_mixed = word.size() == 6 && std::ranges::any_of(word, kIsSmall) &&
-                        std::ranges::any_of(word.substr(1), kIsCapital);
-  if (is_mixed || (is_hex && (word.size() >= 4 || !rest.empty()))) return {};
+  if (is_hex && (word.size() >= 4 || !rest.empty())) return {};
+  if (word.size() >= 6) {
+    const std::string_view head = word.substr(0, word.size() - 6);
+    const std::string_view tail = word.substr(head.size());
+    // One capital may begin a word, as in "currentEpoch".
+    const auto odd_count = std::ranges::count_if(tail, kIsCapital) + (rest.empty() ? 0 : 1);
+    const bool is_mixed = odd_count > (head.empty() && kIsSmall(tail[0]) && rest.empty() ? 0 : 1);
+    if (is_mixed && std::ranges::any_of(tail, kIsSmall) && std::ranges::all_of(head, kIsSmall))
+      return head;
+  }
   return std::ranges::all_of(rest, kIsDigit) ? letters : std::string_view();
 }
 
 void append_path(std::string_view path, std::string& name) {
+  if (path.starts_with("/data/") || path == "/data")
+    path.remove_prefix(std::min<size_t>(6, path.size()));
   name += path.empty() ? " ." : " ";
   while (!path.empty()) {
     // Python's temporary names have underscores too.

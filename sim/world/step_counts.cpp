@@ -8,10 +8,13 @@
 
 #include "core/draw.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/step_faults.h"
 #include "sim/plan/streams.h"
 
 namespace tally::sim {
 namespace {
+
+constexpr uint64_t kSeldomCountMax = 20;
 
 // An error or a crash point needs a call of its own kind.
 bool can_begin_at(const Fault& fault, StepType type) {
@@ -34,7 +37,8 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
   const auto [known, is_new] =
       step_by_hash_.try_emplace(hash, static_cast<uint32_t>(steps_.size()));
   if (is_new) steps_.push_back({std::string(step.name), hash});
-  ++steps_[known->second].row.count;
+  // The last words of a program are no gap in a sweep.
+  if (!step.is_spared || step.type != StepType::kReport) ++steps_[known->second].row.count;
   if (std::exchange(steps_[known->second].period, period_) != period_)
     ++step_counts_[static_cast<size_t>(step.type)];
   const uint32_t after = std::exchange(last_steps_.at(host), known->second);
@@ -49,7 +53,8 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
 bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   if (!can_begin_at(fault, passage.type)) return false;
   const auto pick = static_cast<uint64_t>(fault.trigger().when().step().pick());
-  const bool counts_places = pick % 3 == 0;
+  const PickManner manner = manner_of(fault.trigger().when().step().pick());
+  const bool counts_places = manner == PickManner::kPlaces;
   const auto& counts = counts_places ? place_counts_ : step_counts_;
   uint64_t variety = 0;
   for (size_t type = 0; type < counts.size(); ++type) {
@@ -60,6 +65,8 @@ bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   variety = std::max(variety / 2, uint64_t{6} << patience);
   const uint64_t count = counts_places ? passage.count : steps_[passage.step].row.count;
   const uint64_t bits = draw(pick, static_cast<uint64_t>(Stream::kStep), passage.place, count);
+  if (manner == PickManner::kSeldom)
+    return count <= kSeldomCountMax && scale(bits, 3 * variety) == 0;
   return scale(bits, count * variety) == 0;
 }
 

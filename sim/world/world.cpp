@@ -4,6 +4,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "sim/plan/plan.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {
@@ -288,6 +289,12 @@ void World::fill_counts() {
   result_.answers = oracles_.answer_counts();
   if (spec_.subject.parameters.contains("faults.rare_paths"))
     result_.work.steps = faults_.step_table();
+  for (size_t i = 0; const int64_t begun_ns : faults_.begun_ns()) {
+    const Fault& fault = spec_.plan[i++];
+    if (begun_ns >= 0 || !fault.trigger().when().step().has_name()) continue;
+    result_.remarks[fmt::format("fault {} did not begin {}", fault.id(),
+                                trigger_text(fault.trigger()))] = 1;
+  }
   cluster_->fill_counts();
   if (!spec_.record) return;
   RunRecord& record = result_.record;

@@ -20,9 +20,9 @@ class MembersTest(ToyTest):
             add_member: "sh -c 'echo @add; sleep 0.02; {add}'" """, count=3)
 
     def course(self, plan, node=1):
-        trace = self.sim("run", "--cluster", "cluster.txtpb", "--scenario", self.story(plan),
-                         "--trace", "text")
-        return re.findall(rf" n{node} +\| .*(@\S+)", trace)
+        self.result = self.sim("run", "--cluster", "cluster.txtpb", "--scenario", self.story(plan),
+                               "--trace", "text")
+        return re.findall(rf" n{node} +\| .*(@\S+)", self.result)
 
     def test_the_order_and_the_arguments(self):
         self.cluster(more='prepare: "echo @prepare"')
@@ -44,6 +44,11 @@ class MembersTest(ToyTest):
         self.assertEqual(self.course(REPLACE + kill), again)
         self.cluster(node=FAILS_ONCE, more=COUNTS_DISKS)
         self.assertEqual(self.course(REPLACE), WHOLE + WHOLE[1:])
+
+    def test_a_server_may_exit_while_it_leaves(self):
+        self.cluster(node='test -n "$2" -o $1 != 1 || { echo is up; sleep 0.065; exit 1; };')
+        self.assertEqual(self.course(REPLACE), WHOLE[:2] + WHOLE[1:])
+        self.assertIn("exits with the code 1, as it may while it is replaced", self.result)
 
     def test_a_new_member_may_neither_panic_nor_fail_for_ever(self):
         self.cluster(node='test -z "$2" || { echo panic: no; exit 2; };')

@@ -46,6 +46,7 @@ class StepsTest(ToyTest):
         self.assertEqual(self.outcome(at_step("KILL", 'name: "rename state backup"')), "ok")
         self.assertEqual(self.outcome(at_step("KILL", SECOND_RENAME + ' after: "x"')), "vacuous")
         self.assertIn("'rename state.new state' after 'x'", self.result["reason"])
+        self.assertIn("fault 1 did not begin", str(self.result["remarks"]))
         self.outcome(at_step("KILL", 'name: "print rotates in round"', ""))
         self.assertEqual(self.result["work"]["steps"]["print rotates in round"],
                          {"taken": 1, "faults": {"kill": 1}})
@@ -106,7 +107,7 @@ class StepsTest(ToyTest):
         missed = [name for name, row in steps.items() if not row["faults"]]
         text = self.sim("merge", "all")
         self.assertIn(f"{len(steps) - len(missed)} of {len(steps)} steps met a fault: kill", text)
-        self.assertIn("met none:\n" + "".join(f"  {name}\n" for name in missed), text)
+        self.assertIn(f"met none: {'; '.join(missed)}\n", text)
 
     def test_bad_steps_are_refused(self):
         self.program()

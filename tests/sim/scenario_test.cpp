@@ -732,7 +732,8 @@ TEST(Recorded, ReplayingRecordedNoiseGivesTheSameRun) {
 TEST(Recorded, ReplayingOperationsGivesTheSameRunExceptNearTheEnd) {
   for (uint64_t seed = 1; seed <= effort(6); ++seed) {
     RunSpec drawn;
-    ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, drawn), "");
+    // A rest postpones operations in events of its own, which a list of their times does not need.
+    ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {"faults.idle=0"}, drawn), "");
     drawn.record = true;
     const RunResult as_drawn = run(drawn);
     RunSpec listed = to_scripted_run(drawn);

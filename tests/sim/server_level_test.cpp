@@ -99,7 +99,7 @@ TEST(Verdicts, NameTheFieldThatIsWrong) {
 }
 
 TEST_F(ServerLevelTest, TheSeedDecidesUnlessThereIsAScenario) {
-  EXPECT_EQ(server_seed_count(swarm_scenario()), 30);
+  EXPECT_EQ(server_seed_count(swarm_scenario()), 10);
   Scenario scenario;
   scenario.set_swarm(true);
   EXPECT_EQ(server_seed_count(scenario), 0);

@@ -24,6 +24,7 @@ TEST(Steps, NamesKeepWordsAndLoseChance) {
       {"wal/000000000000000a-00000000000004f2.wal", "wal/#-#.wal"},
       {"a3f09c1e-beef-4d2b", "#-#-#"},
       {"state.aXbYcZ", "state.#"},
+      {"/data/snapBDpHGw/x", "snap#/x"},
       {"tmpk_x9wq2b", "tmp#"},
       {"MANIFEST-000004", "MANIFEST-#"}};
   for (const auto& [path, name] : names) EXPECT_EQ(disk_step_name("sync", path), "sync " + name);

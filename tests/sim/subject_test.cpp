@@ -76,7 +76,7 @@ TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
       EXPECT_FALSE(spec.plan.empty()) << seed;
       for (const Fault& fault : spec.plan) {
         kinds.insert(fault.kind());
-        if (fault.trigger().has_when())
+        if (fault.trigger().when().has_note())
           notes.insert(*parse_note_kind(fault.trigger().when().note().name()));
         aims_at_leader |= fault.target(0).has_role() && fault.target(0).role() == LEADER;
       }
