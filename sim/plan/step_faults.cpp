@@ -17,6 +17,18 @@ ParamDrawer step_drawer(uint64_t seed, int64_t fault_id) {
 
 }  // namespace
 
+Pick::Pick(const Fault& fault) {
+  const auto number = static_cast<uint64_t>(fault.trigger().when().step().pick());
+  manner = static_cast<Manner>(number % 3);
+  patience = number / 3 % (kPatienceMax + 1);
+  rest = number / 3 / (kPatienceMax + 1);
+}
+
+void Pick::store_in(Fault& fault) const {
+  const uint64_t number = (rest * (kPatienceMax + 1) + patience) * 3 + manner;
+  fault.mutable_trigger()->mutable_when()->mutable_step()->set_pick(static_cast<int64_t>(number));
+}
+
 void aim_at_rare_step(uint64_t seed, int64_t deadline_ms, Fault& fault) {
   const ParamDrawer drawer = step_drawer(seed, fault.id());
   Trigger& trigger = *fault.mutable_trigger();
@@ -62,6 +74,12 @@ void add_step_faults(uint64_t seed, const Params& params, const PlanStyle& style
     fault.set_duration_ms(
         std::min(fault.duration_ms(), is_short ? 1 + election_ms / 4 : 4 * election_ms));
     aim_at_rare_step(seed, end_ms, fault);
+    Pick pick(fault);
+    pick.patience = 0;
+    while (pick.patience < Pick::kPatienceMax &&
+           std::cmp_less(pick.odds_min(), 4 * params.faults().rare_paths()))
+      ++pick.patience;
+    pick.store_in(fault);
     // What a step sets going, such as a transfer, may have no steps of its own.
     if (!is_for_call && drawer.chance("later", 15)) {
       fault.mutable_trigger()->set_after_ms(

@@ -9,18 +9,25 @@
 
 namespace tally::sim {
 
-// StepSeen.pick also decides how its fault tells a rare step.
-enum class PickManner : uint8_t {
-  kSteps,
-  kPlaces,
-  kSeldom,  // it passes over all steps that have been taken often, and treats the others alike
+// What the number in StepSeen.pick says about how its fault waits.
+struct Pick {
+  enum Manner : uint8_t {
+    kSteps,
+    kPlaces,
+    kSeldom,  // it passes over all steps that have been taken often, and treats the others alike
+  };
+  static constexpr uint64_t kPatienceMax = 4;
+
+  explicit Pick(const Fault& fault);
+  void store_in(Fault& fault) const;
+  // No step has a greater chance than one in so many. Otherwise, the first steps of a protocol
+  // would take all waiting faults.
+  uint64_t odds_min() const { return uint64_t{6} << patience; }
+
+  Manner manner;
+  uint64_t patience;
+  uint64_t rest;
 };
-inline PickManner manner_of(int64_t pick) {
-  return static_cast<PickManner>(static_cast<uint64_t>(pick) % 3);
-}
-inline int64_t with_manner(int64_t pick, PickManner manner) {
-  return pick - pick % 3 + static_cast<int64_t>(manner);
-}
 
 // From its at_ms until `deadline_ms`, the fault now waits for a step, and hits the node that takes
 // it.

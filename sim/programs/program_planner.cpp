@@ -124,30 +124,31 @@ int64_t boot_seed_for(const Scenario& asked, uint64_t seed, bool disturbs_first_
 // A first start has few steps, and they come soon. So these faults are short, and most are early.
 void add_first_start_faults(const Subject& subject, uint64_t seed, const Params& params,
                             std::vector<Fault>& plan) {
-  PlanStyle style;
-  Params even = params;
-  for (const FaultKind kind :
-       {CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION, SYNC_FAILS, DISK_FULL}) {
-    if (weight_of(params.faults(), kind) == 0 || !can_be_drawn(subject, params, kind)) continue;
-    style.kinds.push_back(kind);
-    set_weight(*even.mutable_faults(), kind, 1);
-  }
+  if (params.faults().first_start() == 0) return;
   const int64_t election_ms = params.raft().election_timeout_ms();
-  for (int64_t i = 0; i < params.faults().first_start() && !style.kinds.empty(); ++i) {
-    const uint64_t fault_id = kFirstStartFaultId + static_cast<uint64_t>(i);
-    const ParamDrawer drawer(draw(seed, fault_id));
-    const int64_t at_ms =
-        drawer.between("at", 1, 1 + 3 * election_ms / drawer.one_of("span", {1, 3, 10, 100}));
-    Fault& fault =
-        plan.emplace_back(draw_fault(seed, even, style, fault_id, at_ms, at_ms + election_ms));
-    fault.set_id(std::ssize(plan));
-    fault.mutable_trigger()->set_first_start(true);
-    if (fault.kind() == PAUSE || fault.kind() == PARTITION) continue;
-    // Between its steps, a node can only lose what it has not synced.
-    if (takes_down(fault) && fault.kind() != KILL && drawer.chance("any time", 60)) continue;
-    if (drawer.chance("from the start", 60)) fault.mutable_trigger()->set_at_ms(0);
-    aim_at_rare_step(seed, 3 * election_ms, fault);
-  }
+  uint64_t fault_id = kFirstStartFaultId;
+  const auto add = [&](int64_t count, std::vector<FaultKind> kinds, bool waits_for_step) {
+    std::erase_if(kinds, [&](FaultKind kind) {
+      return weight_of(params.faults(), kind) == 0 || !can_be_drawn(subject, params, kind);
+    });
+    for (; count > 0 && !kinds.empty(); --count, ++fault_id) {
+      const ParamDrawer drawer(draw(seed, fault_id));
+      const PlanStyle style{.kinds = {kinds[scale(drawer.bits("kind"), kinds.size())]}};
+      int64_t at_ms =
+          drawer.between("at", 1, 1 + 3 * election_ms / drawer.one_of("span", {1, 3, 10, 100}));
+      if (waits_for_step && drawer.chance("from the start", 60)) at_ms = 0;
+      Fault& fault =
+          plan.emplace_back(draw_fault(seed, params, style, fault_id, at_ms, at_ms + election_ms));
+      fault.set_id(std::ssize(plan));
+      fault.mutable_trigger()->set_first_start(true);
+      if (waits_for_step || fault.kind() == CRASH_POINT)
+        aim_at_rare_step(seed, 3 * election_ms, fault);
+    }
+  };
+  add(params.faults().first_start(), {CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION},
+      false);
+  add(std::min<int64_t>(params.faults().rare_paths(), 3),
+      {KILL, KILL, KILL, CRASH, SYNC_FAILS, DISK_FULL}, true);
 }
 
 class ProgramPlanner final : public Planner {

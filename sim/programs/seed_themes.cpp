@@ -44,8 +44,8 @@ void aim_at_steps(const Subject& subject, const ParamDrawer& drawer, Params& par
   for (const auto& [kind, weight] : kStepKinds) {
     if (has(kind)) set_weight(faults, kind, weight);
   }
-  if (has(ACTION)) faults.set_action(drawer.one_of("steps.action", {0, 16, 40}));
-  faults.set_rare_paths(drawer.one_of("faults.rare_paths", {3, 10, 20}));
+  if (has(ACTION)) faults.set_action(drawer.one_of("steps.action", {0, 40, 80}));
+  faults.set_rare_paths(drawer.one_of("faults.rare_paths", {3, 6, 12, 20}));
   faults.set_aimed_percent(0);
   lengthen_to(5 * params.raft().election_timeout_ms(), params);
 }
@@ -58,6 +58,9 @@ void add_load(const Subject& subject, const ParamDrawer& drawer, Params& params)
   const int64_t count = drawer.one_of("load.requests", {2000, 2000, 6000});
   workload.set_think_us_max(std::min(2000 * params.duration_ms() * workload.clients() / count,
                                      kLoadThinkUsPerElectionMs * election_ms));
+  // A node that is down gathers no load.
+  params.mutable_faults()->set_rare_paths(std::min<int64_t>(params.faults().rare_paths(), 6));
+  params.mutable_faults()->set_length_ms_max(election_ms);
   workload.set_get_percent(10);
   workload.set_names(4);
   for (const FaultKind kind : kAbsences) {
@@ -147,8 +150,9 @@ std::vector<Fault> draw_themed_plan(uint64_t seed, Params params, const PlanStyl
   add_step_faults(seed, for_steps, at_steps, plan);
   for (Fault& fault : plan) {
     if (!has_heavy_load(params) || !fault.trigger().when().has_step()) continue;
-    StepSeen& step = *fault.mutable_trigger()->mutable_when()->mutable_step();
-    step.set_pick(with_manner(step.pick(), PickManner::kSeldom));
+    Pick pick(fault);
+    pick.manner = Pick::kSeldom;
+    pick.store_in(fault);
   }
   // A late fault stops no protocol from being reached, and shows what the others have left behind.
   if (faults.rare_paths() > 0) faults.set_calm_start_ms(end_ms - 1 - (window_ms - 1) / 8);

@@ -52,22 +52,20 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
 
 bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   if (!can_begin_at(fault, passage.type)) return false;
-  const auto pick = static_cast<uint64_t>(fault.trigger().when().step().pick());
-  const PickManner manner = manner_of(fault.trigger().when().step().pick());
-  const bool counts_places = manner == PickManner::kPlaces;
+  const Pick pick(fault);
+  const bool counts_places = pick.manner == Pick::kPlaces;
   const auto& counts = counts_places ? place_counts_ : step_counts_;
   uint64_t variety = 0;
   for (size_t type = 0; type < counts.size(); ++type) {
     if (can_begin_at(fault, static_cast<StepType>(type))) variety += counts[type];
   }
-  // At first, all steps are new. Some faults are patient, so that they get past the first few.
-  const uint64_t patience = fault.trigger().from_ms() == 0 ? pick % 5 : 0;
-  variety = std::max(variety / 2, uint64_t{6} << patience);
   const uint64_t count = counts_places ? passage.count : steps_[passage.step].row.count;
-  const uint64_t bits = draw(pick, static_cast<uint64_t>(Stream::kStep), passage.place, count);
-  if (manner == PickManner::kSeldom)
-    return count <= kSeldomCountMax && scale(bits, 3 * variety) == 0;
-  return scale(bits, count * variety) == 0;
+  if (pick.manner == Pick::kSeldom && count > kSeldomCountMax) return false;
+  const uint64_t odds =
+      (pick.manner == Pick::kSeldom ? 3 : count) * std::max<uint64_t>(variety / 2, 6);
+  const auto number = static_cast<uint64_t>(fault.trigger().when().step().pick());
+  const uint64_t bits = draw(number, static_cast<uint64_t>(Stream::kStep), passage.place, count);
+  return scale(bits, std::max(odds, pick.odds_min())) == 0;
 }
 
 void StepCounts::count_fault(const Passage& passage, FaultKind kind) {

@@ -53,10 +53,10 @@ std::map<std::string, int> picked_steps(FaultKind kind) {
   return picked;
 }
 
-TEST(Steps, ALateStepThatRunsOnceGetsAsManyFaultsAsAConstantOne) {
+TEST(Steps, ALateStepThatRunsOnceGetsNearlyAsManyFaultsAsAConstantOne) {
   const std::map<std::string, int> picked = picked_steps(KILL);
   EXPECT_GT(picked.at("write"), 20);
-  EXPECT_GT(picked.at("rename"), picked.at("write") * 3 / 4);
+  EXPECT_GT(picked.at("rename"), picked.at("write") / 2);
 }
 
 TEST(Steps, AnErrorWaitsForACallThatCanHaveIt) {
