@@ -16,6 +16,13 @@ uint64_t session_tag_of(const ClientRequest& request) {
   if (const auto* execute = std::get_if<ExecuteRequest>(&request.operation)) {
     return execute->session.secret.low + execute->session.number;
   }
+  // A key has no session. In one line for a whole follower, others would take the place that a
+  // refused client has waited for. Administrators have no address, and are trusted with a line
+  // for each key.
+  if (const auto* once = std::get_if<ExecuteOnceRequest>(&request.operation)) {
+    if (!request.forwarded) return 0;
+    return once->origin != Origin(0) ? once->origin.value() : once->key.high;
+  }
   const auto* close = std::get_if<CloseSessionRequest>(&request.operation);
   return close == nullptr ? 0 : close->session.secret.low + close->session.number;
 }

@@ -127,6 +127,22 @@ TEST_F(WriteQueueTest, ARefusedClientKeepsItsPlace) {
   expect_order({3, 2});
 }
 
+TEST_F(WriteQueueTest, ARefusedClientWithAKeyKeepsItsPlaceBehindAFollower) {
+  for (const bool is_exempt : {false, true}) {
+    const auto push_key = [&](uint64_t id, uint64_t client) {
+      ExecuteOnceRequest once;
+      once.key.high = is_exempt ? client : id;
+      once.origin = Origin(is_exempt ? 0 : client);
+      queue_.push({endpoint_of(NodeId(2)), {id, true, true, once}, 0, {}});
+    };
+    push_key(1, 7);
+    queue_.take_oldest();
+    push_key(2, 8);
+    push_key(3, 7);
+    expect_order({3, 2});
+  }
+}
+
 TEST_F(WriteQueueTest, ARefusedClientThatHasMissedItsTurnComesFirst) {
   for (uint64_t id = 1; id <= 3; ++id) push(id, id);
   queue_.take_oldest();
