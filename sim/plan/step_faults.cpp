@@ -21,11 +21,13 @@ Pick::Pick(const Fault& fault) {
   const auto number = static_cast<uint64_t>(fault.trigger().when().step().pick());
   manner = static_cast<Manner>(number % 3);
   patience = number / 3 % (kPatienceMax + 1);
-  rest = number / 3 / (kPatienceMax + 1);
+  skips_starts = number / 3 / (kPatienceMax + 1) % 2 == 1;
+  rest = number / 3 / (kPatienceMax + 1) / 2;
 }
 
 void Pick::store_in(Fault& fault) const {
-  const uint64_t number = (rest * (kPatienceMax + 1) + patience) * 3 + manner;
+  const uint64_t number =
+      ((rest * 2 + (skips_starts ? 1 : 0)) * (kPatienceMax + 1) + patience) * 3 + manner;
   fault.mutable_trigger()->mutable_when()->mutable_step()->set_pick(static_cast<int64_t>(number));
 }
 
@@ -77,7 +79,7 @@ void add_step_faults(uint64_t seed, const Params& params, const PlanStyle& style
     Pick pick(fault);
     pick.patience = 0;
     while (pick.patience < Pick::kPatienceMax &&
-           std::cmp_less(pick.odds_min(), 4 * params.faults().rare_paths()))
+           std::cmp_less(pick.spread_min(), 2 * params.faults().rare_paths()))
       ++pick.patience;
     pick.store_in(fault);
     // What a step sets going, such as a transfer, may have no steps of its own.

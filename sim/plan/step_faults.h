@@ -16,16 +16,18 @@ struct Pick {
     kPlaces,
     kSeldom,  // it passes over all steps that have been taken often, and treats the others alike
   };
-  static constexpr uint64_t kPatienceMax = 4;
+  static constexpr uint64_t kPatienceMax = 3;
 
   explicit Pick(const Fault& fault);
   void store_in(Fault& fault) const;
-  // No step has a greater chance than one in so many. Otherwise, the first steps of a protocol
-  // would take all waiting faults.
-  uint64_t odds_min() const { return uint64_t{6} << patience; }
+  // The least s of the rule. It grows with the number of faults, so that the first steps of a
+  // protocol do not take them all.
+  uint64_t spread_min() const { return uint64_t{6} << patience; }
 
   Manner manner;
   uint64_t patience;
+  // A start has so many steps that one kill would otherwise draw all other faults after it.
+  bool skips_starts;
   uint64_t rest;
 };
 

@@ -630,6 +630,10 @@ Duration ClusterSetup::calm_start(const Params& params) const {
   return shows_readiness() ? election_timeout / 2 : starts_within;
 }
 
+bool ClusterSetup::replaces_members() const {
+  return std::ranges::any_of(nodes, [](const Launch& node) { return node.member.has_value(); });
+}
+
 bool ClusterSetup::is_linearizable() const {
   return model != nullptr && model->shape != ClientModel::Shape::kLog && !is_eventual;
 }

@@ -87,6 +87,7 @@ struct ClusterSetup {
   Duration set_up_attempt_max() const { return (starts_within + recovers_within) / 2; }
   // When random faults and free clients begin, counted from the beginning of the test.
   Duration calm_start(const Params& params) const;
+  bool replaces_members() const;
   // Returns true if sim/checker judges the answers.
   bool is_linearizable() const;
   // Returns true if a driver can be told which of data_nodes to ask.

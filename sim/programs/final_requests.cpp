@@ -47,7 +47,8 @@ class OpenDuties final : public FinalRequests {
       : programs_(programs), workload_(workload), duties_(open_duties(programs)) {}
 
   std::optional<Next> next(std::optional<size_t> last) override {
-    if (last) {
+    const bool was_attempt = last && !std::exchange(is_between_attempts_, false);
+    if (was_attempt) {
       const ClientCall& ended = programs_.history[*last];
       ++attempt_count_;
       if (ended.is_answered() || (ended.is_turned_away && duties_.back().may_turn_away))
@@ -62,6 +63,14 @@ class OpenDuties final : public FinalRequests {
       // Some kinds may work only at some nodes.
       if (!duty.reader && attempt_count_ > 0 && !programs_.setup.readers.empty()) {
         next.reader = attempt_count_ % programs_.setup.data_nodes.size();
+      }
+      // A request may need another one before it, as a compaction needs a new write.
+      if (was_attempt && attempt_count_ > 0 && attempt_count_ <= kOtherCountMax && !duty.reader &&
+          !programs_.setup.requests.empty()) {
+        is_between_attempts_ = true;
+        next.pause = kLeastPause;
+        workload_.draw_command({lane(), ++draw_count_}, next.operation);
+        return next;
       }
       if (draw_one_of(duty.kinds[attempt_count_ % duty.kinds.size()], next.operation)) return next;
     }
@@ -84,6 +93,10 @@ class OpenDuties final : public FinalRequests {
   }
 
  private:
+  static constexpr size_t kOtherCountMax = 16;
+
+  uint64_t lane() const { return last_ordinary_lane(programs_.env.params.workload()); }
+
   void drop_duty() {
     duties_.pop_back();
     attempt_count_ = 0;
@@ -92,13 +105,12 @@ class OpenDuties final : public FinalRequests {
   // Returns false if only a scenario has such requests.
   bool draw_one_of(const std::string& kind, ClientOperation& operation) {
     constexpr int kDrawCountMax = 10'000;
-    const uint64_t lane = last_ordinary_lane(programs_.env.params.workload());
     for (int i = 0; i < kDrawCountMax; ++i) {
       operation.Clear();
       if (++draw_count_ % 2 == 0) {
-        workload_.draw_query(draw(lane, draw_count_), operation);
+        workload_.draw_query(draw(lane(), draw_count_), operation);
       } else {
-        workload_.draw_command({lane, draw_count_}, operation);
+        workload_.draw_command({lane(), draw_count_}, operation);
       }
       if (programs_.setup.kind_of(programs_.setup.line_of(operation)) == kind) return true;
     }
@@ -109,6 +121,7 @@ class OpenDuties final : public FinalRequests {
   const Workload& workload_;
   std::vector<Duty> duties_;  // the last one is being tried
   size_t attempt_count_ = 0;
+  bool is_between_attempts_ = false;
   uint64_t draw_count_ = 0;
 };
 

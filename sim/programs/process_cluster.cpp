@@ -133,8 +133,7 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
 
 bool ProcessCluster::may_damage(const Host& host) {
   const auto is_hit = [&](const Host* one) { return one == &host || one->is_damaged(); };
-  const auto has_commands = [](const Launch& node) { return node.member.has_value(); };
-  const bool replaces = std::ranges::any_of(programs_.setup.nodes, has_commands);
+  const bool replaces = programs_.setup.replaces_members();
   if (std::ranges::count_if(all_hosts_, is_hit) <=
           (replaces ? 1 : (std::ssize(all_hosts_) - 1) / 2) ||
       run_.spec.params.faults().damage_majority() > 0) {

@@ -70,7 +70,7 @@ bool ProcessHost::excuse_exit_in_replacement(const ProgramExit& exit) {
     change_symptom_ = program_.symptom();
     ++programs_
           .remarks["a new member ends before it works, and is replaced again: " + change_symptom_];
-  } else if (exit.code != 0) {
+  } else {
     ++programs_.remarks["a server ends while it is removed: " + program_.symptom()];
   }
   exit_text_ += ", as it may while it is replaced";

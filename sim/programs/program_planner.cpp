@@ -261,8 +261,7 @@ class ProgramPlanner final : public Planner {
       if (names.empty()) return {"is an ACTION, but the cluster file has no `action`", "kind"};
       return {fmt::format("needs one of these in `action`: {}", fmt::join(names, ", ")), "action"};
     }
-    const auto has_commands = [](const Launch& node) { return node.member.has_value(); };
-    if (fault.kind() == NEW_DISK && std::ranges::none_of(setup_->nodes, has_commands)) {
+    if (fault.kind() == NEW_DISK && !setup_->replaces_members()) {
       return {"is a NEW_DISK, but no node has `remove_member` and `add_member`", "kind"};
     }
     if (fault.kind() == BIT_ROT && fault.has_aim()) {

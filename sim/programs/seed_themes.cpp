@@ -152,6 +152,7 @@ std::vector<Fault> draw_themed_plan(uint64_t seed, Params params, const PlanStyl
     if (!has_heavy_load(params) || !fault.trigger().when().has_step()) continue;
     Pick pick(fault);
     pick.manner = Pick::kSeldom;
+    pick.skips_starts = false;
     pick.store_in(fault);
   }
   // A late fault stops no protocol from being reached, and shows what the others have left behind.

@@ -536,6 +536,7 @@ void FaultRunner::start_node(Host& host) {
   env_.narrator.forget_causes(host);
   if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "starts");
   steps_.on_start(host.number());
+  start_ends_at_ = env_.queue.now() + ms(env_.params.raft().election_timeout_ms()) / 4;
   host.start();
   if (host.is_shielded()) set_disk_faults(host);
   if (host.has_node()) {

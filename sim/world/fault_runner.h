@@ -207,7 +207,8 @@ class FaultRunner {
   std::vector<size_t> due_faults_;
   std::vector<size_t> step_waiters_;  // the positions of the faults that wait for a step
   StepCounts steps_;
-  VirtualTime step_origin_{};  // of the faults that were scheduled last
+  VirtualTime start_ends_at_{};  // of the node that has started last
+  VirtualTime step_origin_{};    // of the faults that were scheduled last
   bool stopped_ = false;
   bool has_begun_ = false;
   uint64_t no_effect_count_ = 0;

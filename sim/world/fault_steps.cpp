@@ -10,7 +10,8 @@ namespace tally::sim {
 bool FaultRunner::on_step(const Host& host, const NodeStep& step) {
   if (stopped_) return false;
   const StepCounts::Passage passage =
-      steps_.pass(host.number(), step, (env_.queue.now() - step_origin_) / ms(1));
+      steps_.pass(host.number(), step, (env_.queue.now() - step_origin_) / ms(1),
+                  env_.queue.now() < start_ends_at_);
   std::vector<size_t> met;
   for (const size_t position : step_waiters_) {
     if (waits_for(position, host, step, passage) && --fault_states_[position].notes_left == 0)

@@ -32,27 +32,31 @@ void StepCounts::begin_period() {
   place_counts_ = step_counts_ = {};
 }
 
-StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_t at_ms) {
+StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_t at_ms,
+                                     bool follows_start) {
   const uint64_t hash = XXH3_64bits(step.name.data(), step.name.size());
   const auto [known, is_new] =
       step_by_hash_.try_emplace(hash, static_cast<uint32_t>(steps_.size()));
   if (is_new) steps_.push_back({std::string(step.name), hash});
   // The last words of a program are no gap in a sweep.
   if (!step.is_spared || step.type != StepType::kReport) ++steps_[known->second].row.count;
-  if (std::exchange(steps_[known->second].period, period_) != period_)
+  if (!follows_start && std::exchange(steps_[known->second].counted_period, period_) != period_)
     ++step_counts_[static_cast<size_t>(step.type)];
   const uint32_t after = std::exchange(last_steps_.at(host), known->second);
   const uint64_t key = draw(hash, host, steps_[after].hash);
   Place& place = place_by_hash_[key];
   const bool is_first = std::exchange(place.period, period_) != period_;
-  if (is_first) ++place_counts_[static_cast<size_t>(step.type)];
+  if (!follows_start && std::exchange(place.counted_period, period_) != period_)
+    ++place_counts_[static_cast<size_t>(step.type)];
   if (std::exchange(place.at_ms, at_ms) != at_ms || is_first) place.count_in_ms = 0;
-  return {step.type, known->second, after, key, ++place.count, at_ms, ++place.count_in_ms};
+  return {step.type, known->second,       after,        key, ++place.count,
+          at_ms,     ++place.count_in_ms, follows_start};
 }
 
 bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   if (!can_begin_at(fault, passage.type)) return false;
   const Pick pick(fault);
+  if (pick.skips_starts && passage.follows_start && !fault.trigger().first_start()) return false;
   const bool counts_places = pick.manner == Pick::kPlaces;
   const auto& counts = counts_places ? place_counts_ : step_counts_;
   uint64_t variety = 0;
@@ -62,10 +66,10 @@ bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   const uint64_t count = counts_places ? passage.count : steps_[passage.step].row.count;
   if (pick.manner == Pick::kSeldom && count > kSeldomCountMax) return false;
   const uint64_t odds =
-      (pick.manner == Pick::kSeldom ? 3 : count) * std::max<uint64_t>(variety / 2, 6);
+      (pick.manner == Pick::kSeldom ? 3 : count) * std::max(variety / 2, pick.spread_min());
   const auto number = static_cast<uint64_t>(fault.trigger().when().step().pick());
   const uint64_t bits = draw(number, static_cast<uint64_t>(Stream::kStep), passage.place, count);
-  return scale(bits, std::max(odds, pick.odds_min())) == 0;
+  return scale(bits, odds) == 0;
 }
 
 void StepCounts::count_fault(const Passage& passage, FaultKind kind) {

@@ -1,9 +1,10 @@
 // StepCounts counts the steps of a run, and has the rule by which a fault finds a rare one.
 //
 // The nth time that a step is taken, a waiting fault begins with the chance 1 / (n * s), where s
-// is half the number of steps so far at which it could begin. So a step that is taken once gets
-// nearly as many faults as one that is taken all the time. Some faults count places instead: a step
-// of one node after one other step. That tells the sync of a compaction from that of each write.
+// is half the number of steps so far at which it could begin, without those of starts. So a step
+// that is taken once gets nearly as many faults as one that is taken all the time. Some faults
+// count places instead: a step of one node after one other step. That tells the sync of a
+// compaction from that of each write.
 #pragma once
 
 #include <array>
@@ -28,12 +29,13 @@ class StepCounts {
     uint64_t count;  // of this place, with this one
     int64_t at_ms;
     int64_t count_in_ms;
+    bool follows_start;  // of any node
   };
 
   // Times count from a new origin, and what was so far no longer counts for s.
   void begin_period();
   void on_start(uint32_t host) { last_steps_.at(host) = 0; }
-  Passage pass(uint32_t host, const NodeStep& step, int64_t at_ms);
+  Passage pass(uint32_t host, const NodeStep& step, int64_t at_ms, bool follows_start);
   // Applies the rule. The result is a hash of the fault's StepSeen.pick, the place and n.
   bool picks(const Fault& fault, const Passage& passage) const;
   void count_fault(const Passage& passage, FaultKind kind);
@@ -47,10 +49,11 @@ class StepCounts {
     std::string name;
     uint64_t hash = 0;
     StepRow row = {};
-    uint64_t period = UINT64_MAX;  // of the last passage
+    uint64_t counted_period = UINT64_MAX;  // the last one in which it counts for s
   };
   struct Place {
     uint64_t count = 0;
+    uint64_t counted_period = UINT64_MAX;
     uint64_t period = UINT64_MAX;  // this and the next are of the last passage
     int64_t at_ms = 0;
     int64_t count_in_ms = 0;

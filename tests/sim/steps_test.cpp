@@ -44,7 +44,7 @@ std::map<std::string, int> picked_steps(FaultKind kind) {
       const NodeStep step = at_ms == 990     ? NodeStep{StepType::kChange, "rename"}
                             : at_ms % 2 == 0 ? NodeStep{StepType::kGrowth, "write"}
                                              : NodeStep{StepType::kSync, "sync"};
-      const StepCounts::Passage passage = counts.pass(0, step, at_ms);
+      const StepCounts::Passage passage = counts.pass(0, step, at_ms, /*follows_start=*/false);
       if (at_ms < 500 || !counts.picks(fault, passage)) continue;
       ++picked[std::string(step.name)];
       break;
@@ -56,7 +56,24 @@ std::map<std::string, int> picked_steps(FaultKind kind) {
 TEST(Steps, ALateStepThatRunsOnceGetsNearlyAsManyFaultsAsAConstantOne) {
   const std::map<std::string, int> picked = picked_steps(KILL);
   EXPECT_GT(picked.at("write"), 20);
-  EXPECT_GT(picked.at("rename"), picked.at("write") / 2);
+  EXPECT_GT(picked.at("rename"), picked.at("write") * 3 / 4);
+}
+
+TEST(Steps, ALongStartLeavesHalfOfTheFaultsForLater) {
+  int left_count = 0;
+  Fault fault;
+  fault.set_kind(KILL);
+  for (int pick = 0; pick < 240; ++pick) {
+    fault.mutable_trigger()->mutable_when()->mutable_step()->set_pick(pick);
+    StepCounts counts;
+    bool has_begun = false;
+    for (int i = 0; i < 1000 && !has_begun; ++i) {
+      const std::string name = std::to_string(i);
+      has_begun = counts.picks(fault, counts.pass(0, {.name = name}, 0, /*follows_start=*/true));
+    }
+    if (!has_begun) ++left_count;
+  }
+  EXPECT_NEAR(left_count, 120, 5);
 }
 
 TEST(Steps, AnErrorWaitsForACallThatCanHaveIt) {
