@@ -49,6 +49,9 @@ class MembersTest(ToyTest):
         self.cluster(node='test -n "$2" -o $1 != 1 || { echo is up; sleep 0.065; exit 1; };')
         self.assertEqual(self.course(REPLACE), WHOLE[:2] + WHOLE[1:])
         self.assertIn("exits with the code 1, as it may while it is replaced", self.result)
+        self.cluster(node='test -n "$2" -o $1 != 1 || { echo is up; sleep 0.065; exit 0; };')
+        self.outcome(REPLACE)
+        self.assertIn("a server ends while it is removed", str(self.result["remarks"]))
 
     def test_a_new_member_may_neither_panic_nor_fail_for_ever(self):
         self.cluster(node='test -z "$2" || { echo panic: no; exit 2; };')

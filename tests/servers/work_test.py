@@ -46,6 +46,15 @@ class Requests(ToyTest):
                             BANK.replace('"balances"', '"balances" weight: 2'))
                 self.assertEqual(self.outcome(fault("KILL", 700), duration_ms=900), wanted)
 
+    def test_a_kind_may_need_another_request_before_it(self):
+        self.python("""
+            def answer(verb, *rest):
+                values[verb] = values.get(verb, 0) + 1
+                is_early = verb == "transfer" and IS_RESTARTED and values.get("balances", 0) < 6
+                return "failed" if is_early else "ok"
+            serve(answer)""", BANK.replace('"balances"', '"balances" weight: 9'))
+        self.assertEqual(self.outcome(operations("transfer a b 1") + fault("KILL", 100)), "ok")
+
     def test_a_failure_while_warming_up_exempts_nothing(self):
         for part, count, wanted in [("verb == 'transfer'", 1, "does not work again: transfer"),
                                     ("ID == 2", 2, "does not serve again")]:
