@@ -190,6 +190,7 @@ class LogRecovery {
   HardState batch_hard_state_;
   std::optional<EntryMark> batch_reset_;
   bool batch_completes_repair_ = false;
+  bool batch_proves_nothing_ = false;
   std::vector<Entry> batch_entries_;
   uint64_t batch_bytes_ = 0;
   std::string batch_error_;
@@ -577,6 +578,8 @@ bool LogRecovery::replay_segment(size_t position) {
       return mark_damaged(file.name, end_.offset,
                           fmt::format("{}; {} proves that it was synced", batch_error_, next_name));
     }
+    // See `continues_repair` in Wal::encode_batch().
+    if (batch_proves_nothing_ && header.previous_end != LogPosition{}) repairing_ = true;
     apply_batch();
     end_.offset += batch_bytes_;
   }
@@ -611,6 +614,7 @@ LogRecovery::BatchStatus LogRecovery::parse_batch(LogPosition at, uint64_t limit
     return BatchStatus::kInconsistent;
   }
   batch_number_ = header.number;
+  batch_proves_nothing_ = header.synced_up_to == LogPosition{};
   // The header may announce more bytes than the file holds. This happens if a crash interrupts a
   // large write that was growing the file.
   if (header.body_bytes > rest.size() - consumed) return BatchStatus::kTornOrDamaged;

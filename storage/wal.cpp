@@ -163,7 +163,10 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   BatchHeader header;
   header.position = end_;
   header.directory_id = identity_.directory_id;
-  header.synced_up_to = synced_up_to;
+  // The segment that begins a repair may get lost, so each further one says that it goes on. It
+  // leaves out a position that its header has anyway, which all readers of this format accept.
+  const bool continues_repair = !fits && repairing_ && !completes_repair;
+  header.synced_up_to = continues_repair ? LogPosition{} : synced_up_to;
   header.body_bytes = body_bytes;
   const bool is_lone_vote = with_hard_state && body_bytes == kHardStateRecordBytes &&
                             has_written_ && !repairing_ &&

@@ -691,6 +691,25 @@ TEST(WalRepair, AMissingLogIsReportedAsDamage) {
   EXPECT_TRUE(has_lost_votes(node.restart()));
 }
 
+TEST(WalRepair, ItGoesOnIfItsFirstSegmentIsLostBehindASnapshot) {
+  Node node(1);
+  node.config.known_batch = 1;
+  ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
+  for (uint64_t i = 1; i <= 20; ++i) ASSERT_TRUE(node.write({entry(i, 1, "fetched")}));
+  const Entry last = entry(20, 1, "fetched");
+  ASSERT_TRUE(node.write_snapshot({last.index, last.term, last.log_time}, {"state"}));
+  node.world.disk.detach_client();
+  node.world.disk.remove(segment_name(1), 0);
+  node.world.run();
+  const Recovered recovered = node.start();
+  ASSERT_EQ(recovered.outcome, Outcome::kDamaged);
+  EXPECT_NE(recovered.message.find("not complete yet"), std::string::npos) << recovered.message;
+  StorageWrite completion;
+  completion.completes_repair = true;
+  ASSERT_TRUE(node.write(completion));
+  EXPECT_EQ(node.restart().outcome, Outcome::kIntact);
+}
+
 // ---- Repair
 
 // A node whose log is damaged near its beginning starts an empty log, and gets the entries from the
