@@ -20,6 +20,7 @@
 #include "sim/checker/explain.h"
 #include "sim/checker/first_value.h"
 #include "sim/checker/html.h"
+#include "sim/checker/transaction_files.h"
 
 namespace tally::tools {
 namespace {
@@ -68,10 +69,14 @@ std::string result_json(const sim::JepsenHistory& history, const sim::TextCheck&
   return all.line();
 }
 
-std::string result_text(const CheckResult& result, std::string_view noun) {
-  std::string text =
-      fmt::format("{}: {}{}\n", to_string(result.verdict), counted(result.op_count, "operation"),
-                  sim::checker::describe_unknown_outcomes(result, noun));
+std::string result_text(const CheckResult& result, sim::ModelKind kind) {
+  const char* noun = kind == sim::ModelKind::kCounter      ? "increment"
+                     : kind == sim::ModelKind::kListAppend ? "transaction"
+                                                           : "change";
+  std::string text = fmt::format(
+      "{}: {}{}\n", to_string(result.verdict),
+      counted(result.op_count, kind == sim::ModelKind::kListAppend ? noun : "operation"),
+      sim::checker::describe_unknown_outcomes(result, noun));
   if (!result.reason.empty()) text += result.reason + "\n";
   return text;
 }
@@ -151,6 +156,7 @@ std::string explanation_of_ok(const sim::JepsenHistory& history, const CheckResu
 std::string explanation(const sim::JepsenHistory& history, const CheckResult& result,
                         const sim::CheckOptions& options) {
   constexpr size_t kShownMax = 50;
+  if (history.kind == sim::ModelKind::kListAppend) return {};  // the reason says it all
   if (result.verdict == Verdict::kOk) return explanation_of_ok(history, result);
   // For other models than counters, the reason lists these operations.
   std::vector<size_t> culprits;
@@ -191,7 +197,9 @@ bool write_html(const CheckFlags& flags, const sim::JepsenHistory& history,
   result.reason += (result.reason.empty() ? "" : "\n") + check.assumptions;
   const std::string title = flags.file == "-" ? "standard input" : flags.file;
   std::ofstream file(flags.html, std::ios::binary);
-  file << (history.model == nullptr
+  file << (history.kind == sim::ModelKind::kListAppend
+               ? sim::transactions_html(history, check, to_string(result.verdict), title)
+           : history.model == nullptr
                ? sim::check_html(history.counters, result, options, title)
                : sim::calls_html(history.calls, *history.model, result, options, title));
   file.close();
@@ -224,7 +232,8 @@ CLI::Validator whole_number(Integer low, Integer high) {
 
 CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
   CLI::App& command = *app.add_subcommand(
-      "check", "Check whether a history of requests and answers is linearizable");
+      "check",
+      "Check whether a history of requests and answers is linearizable, or keeps its isolation");
   command
       .add_option("history", flags.file,
                   "A history in Tally's format or in Jepsen's (EDN, JSON or a log), or - for "
@@ -233,6 +242,11 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
   command.add_option("--model", flags.model, "What the operations act on; by default, they decide")
       ->check(CLI::IsMember(
           std::vector<std::string>(sim::kModelNames.begin(), sim::kModelNames.end())));
+  command
+      .add_option("--isolation", flags.isolation,
+                  "What the transactions of --model list-append promise; by default, the most")
+      ->check(CLI::IsMember(
+          std::vector<std::string>(sim::kIsolationNames.begin(), sim::kIsolationNames.end())));
   command
       .add_option("--keys", flags.keys,
                   "Whether each :value is [key value]; by default, they decide")
@@ -302,12 +316,17 @@ int read_and_judge(const CheckFlags& flags) {
     fmt::print(stderr, "{}: {}\n", program_name(), error);
     return kExitUsage;
   };
+  const bool has_transactions = sim::model_named(flags.model) == sim::ModelKind::kListAppend;
+  if (!has_transactions && !flags.isolation.empty())
+    return refuse("--isolation needs --model list-append");
+  if (has_transactions && (!flags.keys.empty() || flags.initial))
+    return refuse("--keys and --initial are not for transactions, whose lists start empty");
   std::string text;
   const sim::JepsenHistory history =
       read_history(flags.file, read_options_of(flags), text, progress);
   if (!history.ok()) return refuse(history.error);
   if (history.other_readings.empty()) std::string().swap(text);  // frees its memory
-  const size_t op_count = history.counters.size() + history.calls.size();
+  const size_t op_count = history.op_count();
   const bool is_cell =
       history.kind == sim::ModelKind::kRegister || history.kind == sim::ModelKind::kKv;
   if (op_count > 0 && !is_cell && (flags.ignores_nil_reads || flags.failed_cas != "stated")) {
@@ -321,6 +340,7 @@ int read_and_judge(const CheckFlags& flags) {
     const auto error = sim::set_first_value(history.kind, *flags.initial, options);
     if (error) return refuse("--initial: " + *error);
   }
+  options.isolation = sim::isolation_named(flags.isolation).value_or(options.isolation);
   options.source = &history.source;
   options.memory_bytes = flags.memory_mb << 20;
   options.time_unit = history.time_unit;
@@ -335,10 +355,8 @@ int read_and_judge(const CheckFlags& flags) {
   if (!check.error.empty()) return refuse(check.error);
   const CheckResult& result = check.result;
   progress.wipe();
-  fmt::print("{}", flags.json
-                       ? result_json(history, check)
-                       : result_text(result, history.model == nullptr ? "increment" : "change") +
-                             check.assumptions);
+  fmt::print("{}", flags.json ? result_json(history, check)
+                              : result_text(result, history.kind) + check.assumptions);
   if (flags.explain) {
     // With --json, other programs read stdout, so the explanation for people goes to stderr.
     fmt::print(flags.json ? stderr : stdout, "{}", explanation(history, result, options));

@@ -19,9 +19,10 @@
 namespace tally::tools {
 
 struct CheckFlags {
-  std::string file;   // "-" means standard input
-  std::string model;  // one of sim::kModelNames; if empty, the operations decide
-  std::string keys;   // "pairs" or "none"; if empty, the operations decide
+  std::string file;       // "-" means standard input
+  std::string model;      // one of sim::kModelNames; if empty, the operations decide
+  std::string keys;       // "pairs" or "none"; if empty, the operations decide
+  std::string isolation;  // one of sim::kIsolationNames, or empty
   std::string failed_cas = "stated";
   bool ignores_nil_reads = false;
   std::optional<std::string> initial;

@@ -51,6 +51,7 @@ class HistoryInput {
     if (result_.ok() && !result_.counters.empty() && kind && kind != sim::ModelKind::kCounter) {
       fail("is in Tally's own format, which has only counters; leave out --model");
     }
+    if (kind == sim::ModelKind::kListAppend) result_.kind = *kind;
     return std::move(result_);
   }
 

@@ -11,6 +11,7 @@
 #include "sim/checker/explain.h"
 #include "sim/checker/first_value.h"
 #include "sim/checker/history_reader.h"
+#include "sim/checker/transaction_files.h"
 
 namespace tally::sim {
 namespace {
@@ -20,8 +21,7 @@ class TextJudge {
   TextJudge(const JepsenHistory& history, const CheckOptions& options, const ForEach& for_each)
       : history_(history), options_(options), for_each_(for_each), retry_(options) {
     // Advice must not cost much more than the verdict.
-    const uint64_t op_count = history.calls.size() + history.counters.size();
-    retry_.budget = std::min(options.budget, 1'000'000 + 50 * op_count);
+    retry_.budget = std::min(options.budget, 1'000'000 + 50 * uint64_t{history.op_count()});
     retry_.on_progress = {};
     retry_.source = nullptr;
   }
@@ -29,14 +29,20 @@ class TextJudge {
   TextCheck run(std::string_view text) {
     state_assumptions();
     CheckResult& result = check_.result;
-    result = judge(history_, options_);
+    const bool has_transactions = history_.kind == ModelKind::kListAppend;
+    if (has_transactions) {
+      judge_transactions(history_, options_, check_);
+    } else {
+      result = judge(history_, options_);
+    }
     if (!check_.has_answers) {
       // Such a history would pass every check, but it probably means that the test has failed.
       result.verdict = Verdict::kUnknown;
-      result.reason = history_.calls.empty() && history_.counters.empty()
+      result.reason = history_.op_count() == 0
                           ? "the history contains no operations, so there is nothing to judge"
                           : "no operation got an answer, so there is nothing to judge";
     }
+    if (has_transactions) return std::move(check_);
     if (history_.model == nullptr) locate_culprits();
     list_keys(result.bad_keys, "with a violation");
     list_keys(result.undecided_keys, "undecided");
@@ -56,7 +62,9 @@ class TextJudge {
   }
 
   void add_line(const std::string& line) { check_.result.reason += "\n" + line; }
-  const char* key_noun() const { return history_.model == nullptr ? "counter" : "key"; }
+  const char* key_noun() const {
+    return history_.model == nullptr && history_.kind == ModelKind::kCounter ? "counter" : "key";
+  }
 
   void state_assumptions() {
     std::unordered_map<std::string_view, bool> is_key_answered;
@@ -76,6 +84,13 @@ class TextJudge {
     for (const Operation& op : history_.counters) {
       using Status = Operation::Status;
       count(op.counter, op.status == Status::kOk || op.status == Status::kRejected, op.has_value);
+    }
+    std::unordered_map<uint32_t, std::string> list_names;
+    for (const Transaction& one : history_.transactions.all) {
+      for (const Transaction::Step& step : one.steps) {
+        count(list_names.try_emplace(step.key, std::to_string(step.key)).first->second, one.is_ok(),
+              !step.is_append);
+      }
     }
     check_.has_answers = answered_key_count > 0;
     check_.key_count = is_key_answered.size();

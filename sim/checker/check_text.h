@@ -17,7 +17,8 @@ struct TextCheck {
   bool has_answers = false;  // a history without any proves nothing, and its verdict is kUnknown
   uint64_t key_count = 0;
   std::string first_value;
-  std::string assumptions;  // whole lines that say how the text was read
+  std::string assumptions;              // whole lines that say how the text was read
+  std::vector<Anomaly> anomalies = {};  // of transactions
 };
 
 // `text` is in Tally's format or in one of Jepsen's. `model` is one of kModelNames, or empty if the

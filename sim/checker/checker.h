@@ -33,6 +33,8 @@ namespace tally::sim {
 // What the times of a history count. A file without times has only the order of its events.
 enum class TimeUnit : uint8_t { kNanosecond, kLine, kEvent };
 
+enum class Isolation : uint8_t { kReadCommitted, kSnapshot, kSerializable, kStrictSerializable };
+
 struct CheckOptions {
   int64_t initial = 0;  // the value that every counter starts with
   // The maximum error of the clocks that recorded the history. A wrong clock must not make a
@@ -63,6 +65,7 @@ struct CheckOptions {
   // If true, the checker goes on after a violation, so that CheckResult::bad_keys is complete.
   bool judges_all_keys = false;
   const HistorySource* source = nullptr;  // if not null, explanations give lines and names
+  Isolation isolation = Isolation::kStrictSerializable;  // for transactions.h
 };
 
 struct CheckResult {

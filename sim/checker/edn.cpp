@@ -28,6 +28,7 @@ bool ends_token(char c) {
 
 // Writes +5 and 5N as 5.
 std::string_view plain_atom(std::string_view token) {
+  if (!token.starts_with('+') && !token.ends_with('N')) return token;
   std::string_view number = token;
   if (number.ends_with('N')) number.remove_suffix(1);
   const size_t sign_bytes = number.starts_with('+') || number.starts_with('-') ? 1 : 0;
@@ -207,6 +208,7 @@ bool DatumReader::read_items(Datum& datum, Kind kind, char closer, size_t depth)
       return kind != Kind::kMap || datum.items.size() % 2 == 0 || fail("a key has no value");
     }
     if (is_closer(*next)) return fail(fmt::format("found '{}' in place of '{}'", *next, closer));
+    datum.items.reserve(4);
     if (!read_edn(datum.items.emplace_back(), depth + 1)) return false;
   }
   return false;

@@ -10,6 +10,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/checker/jepsen_guess.h"
+#include "sim/checker/transaction_files.h"
 
 namespace tally::sim {
 namespace checker {
@@ -64,6 +65,7 @@ class JepsenConverter {
       case ModelKind::kSet: return add_set_call(op);
       case ModelKind::kQueue: return add_queue_calls(op);
       case ModelKind::kUnorderedQueue: return add_unordered_calls(op);
+      case ModelKind::kListAppend: return;
     }
   }
 
@@ -82,9 +84,7 @@ class JepsenConverter {
     Call call{.client = op.process,
               .key = key_of(op),
               .function = op.function,
-              .status = op.is_ok()                     ? Call::Status::kOk
-                        : op.outcome == Outcome::kFail ? Call::Status::kFailed
-                                                       : Call::Status::kUnknown,
+              .status = op.status(),
               .invoke_time = op.invoked.time};
     if (op.completed) call.return_time = op.completed->time;
     return history_.calls.emplace_back(std::move(call));
@@ -341,7 +341,8 @@ class JepsenConverter {
 
 const SequentialModel* model_of_kind(ModelKind kind) {
   switch (kind) {
-    case ModelKind::kCounter: return nullptr;
+    case ModelKind::kCounter:
+    case ModelKind::kListAppend: return nullptr;
     case ModelKind::kRegister: return &register_model();
     case ModelKind::kKv: return &kv_model();
     case ModelKind::kMutex: return &mutex_model();
@@ -363,11 +364,14 @@ std::optional<ModelKind> model_named(std::string_view name) {
 
 JepsenHistory read_jepsen(std::string_view text, std::string_view file_name,
                           const ReadOptions& options, const JepsenProgress& on_progress) {
+  if (options.kind == ModelKind::kListAppend)
+    return read_transactions(text, file_name, on_progress);
   checker::JepsenOps read = checker::read_jepsen_ops(text, on_progress);
   if (read.transaction_line != 0) {
     read.error_line = read.transaction_line;
     read.error =
-        "this is a transaction, and Tally checks only operations on one object; use Elle "
+        "this is a transaction. If it appends to lists, give --model list-append; otherwise use "
+        "Elle "
         "(elle-cli also checks banks)";
   }
   JepsenHistory history;

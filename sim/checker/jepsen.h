@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "sim/checker/calls.h"
+#include "sim/checker/transactions.h"
 
 namespace tally::sim {
 
@@ -20,9 +21,18 @@ inline constexpr size_t kJepsenStartBytes = size_t{4} << 20;
 // Returns true if a file that begins with `start` is meant to be a history of Jepsen.
 bool is_jepsen_history(std::string_view start);
 
-enum class ModelKind : uint8_t { kCounter, kRegister, kKv, kMutex, kSet, kQueue, kUnorderedQueue };
-inline constexpr std::array<std::string_view, 7> kModelNames = {
-    "counter", "register", "kv", "mutex", "set", "queue", "unordered-queue"};
+enum class ModelKind : uint8_t {
+  kCounter,
+  kRegister,
+  kKv,
+  kMutex,
+  kSet,
+  kQueue,
+  kUnorderedQueue,
+  kListAppend
+};
+inline constexpr std::array<std::string_view, 8> kModelNames = {
+    "counter", "register", "kv", "mutex", "set", "queue", "unordered-queue", "list-append"};
 std::optional<ModelKind> model_named(std::string_view name);
 
 // When a :fail of :cas says that the comparison was false: never, if its :error is
@@ -70,7 +80,10 @@ struct JepsenHistory {
   std::vector<PassedOver> passed_over = {};
   std::vector<OtherReading> other_readings = {};
   HistorySource source = {};
+  TransactionHistory transactions =
+      {};  // has the operations of kListAppend, which is never guessed
 
+  size_t op_count() const { return calls.size() + counters.size() + transactions.all.size(); }
   bool ok() const { return error.empty(); }
 };
 

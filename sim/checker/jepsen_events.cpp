@@ -26,8 +26,11 @@ bool is_transaction(std::string_view function, const Datum* value) {
 
 class EventReader {
  public:
-  EventReader(std::string_view text, const JepsenProgress& on_progress)
-      : text_(without_byte_order_mark(text)), on_progress_(on_progress) {}
+  EventReader(std::string_view text, const JepsenProgress& on_progress,
+              const TransactionReader& read_transaction)
+      : text_(without_byte_order_mark(text)),
+        on_progress_(on_progress),
+        read_transaction_(read_transaction) {}
 
   JepsenOps run() {
     const Format format = format_of(text_);
@@ -223,15 +226,14 @@ class EventReader {
     JepsenOp::Moment moment{.line = line_, .event = event_count_++};
     if (on_progress_ && event_count_ % 1024 == 0)
       on_progress_(static_cast<uint64_t>(line_), offset_);
-    const Datum* function = event.find("f");
-    if (result_.transaction_line == 0 &&
-        is_transaction(function != nullptr ? name_of(*function) : "", event.find("value"))) {
+    if (result_.transaction_line == 0 && is_transaction(function_of(event), event.find("value"))) {
       result_.transaction_line = line_;
     }
-    for (const char* name : {"process", "type", "f"}) {
-      if (event.find(name) == nullptr) return fail(fmt::format("the event has no :{}", name));
+    for (const std::string_view name : {"process", "type", "f"}) {
+      if (event.find(name) == nullptr && (!read_transaction_ || name == "type"))
+        return fail(fmt::format("the event has no :{}", name));
     }
-    const uint64_t number = number_of(*process);
+    const uint64_t number = process != nullptr ? number_of(*process) : 0;
     const std::string_view type = name_of(*event.find("type"));
     if (type == "info" && !open_ops_.contains(number)) {
       return pass_over(":info events that complete no operation");
@@ -256,6 +258,24 @@ class EventReader {
     return std::string_view(datum.text).substr(datum.text.starts_with(':') ? 1 : 0);
   }
 
+  static std::string_view function_of(const Datum& event) {
+    const Datum* function = event.find("f");
+    return function != nullptr ? name_of(*function) : "";
+  }
+
+  bool take_value(const Datum& event, size_t index) {
+    static const Datum kNil;
+    const Datum* found = event.find("value");
+    const Datum& value = found != nullptr ? *found : kNil;
+    JepsenOp& op = result_.ops[index];
+    if (!read_transaction_) {
+      (op.completed ? op.output : op.input) = value;
+      return true;
+    }
+    const std::string error = read_transaction_(index, op, value);
+    return error.empty() || fail(error);
+  }
+
   bool invoke(const Datum& event, uint64_t process, const JepsenOp::Moment& moment) {
     const auto [open, is_new] = open_ops_.try_emplace(process, result_.ops.size());
     if (!is_new) {
@@ -264,11 +284,10 @@ class EventReader {
     }
     JepsenOp& op = result_.ops.emplace_back();
     op.process = process;
-    op.function = name_of(*event.find("f"));
+    op.function = function_of(event);
     if (const Datum* key = event.find("key")) op.key = *key;
-    if (const Datum* value = event.find("value")) op.input = *value;
     op.invoked = moment;
-    return true;
+    return take_value(event, open->second);
   }
 
   bool complete(const Datum& event, uint64_t process, const JepsenOp::Moment& moment) {
@@ -282,16 +301,15 @@ class EventReader {
       return fail(
           fmt::format("process {} completes an operation that it has not invoked", shown(process)));
     }
-    JepsenOp& op = result_.ops[open->second];
+    const size_t index = open->second;
+    JepsenOp& op = result_.ops[index];
     open_ops_.erase(open);
-    if (name_of(*event.find("f")) != op.function) {
+    if (function_of(event) != op.function) {
       return fail(fmt::format("process {} completes {}, but invoked {} in line {}", shown(process),
-                              excerpt(name_of(*event.find("f"))), excerpt(op.function),
-                              op.invoked.line));
+                              excerpt(function_of(event)), excerpt(op.function), op.invoked.line));
     }
     using Outcome = JepsenOp::Outcome;
     op.outcome = type == "ok" ? Outcome::kOk : type == "fail" ? Outcome::kFail : Outcome::kInfo;
-    if (const Datum* value = event.find("value")) op.output = *value;
     if (const Datum* key = event.find("key")) {
       if (op.key && *op.key != *key) return fail(other_key_error(op, *key));
       op.key = *key;
@@ -303,7 +321,7 @@ class EventReader {
     }
     if (event.find("exception") != nullptr) op.reason = Reason::kOther;
     op.completed = moment;
-    return true;
+    return take_value(event, index);
   }
 
   void choose_times() {
@@ -334,6 +352,7 @@ class EventReader {
 
   const std::string_view text_;
   const JepsenProgress& on_progress_;
+  const TransactionReader& read_transaction_;
   size_t offset_ = 0;  // where the current event begins
   int64_t line_ = 1;   // its line
   int64_t last_line_ = 0;
@@ -350,8 +369,9 @@ class EventReader {
 
 }  // namespace
 
-JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress) {
-  return EventReader(text, on_progress).run();
+JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress,
+                          const TransactionReader& read_transaction) {
+  return EventReader(text, on_progress, read_transaction).run();
 }
 
 std::string other_key_error(const JepsenOp& op, const Datum& answered_key) {

@@ -36,6 +36,10 @@ struct JepsenOp {
   std::optional<Moment> completed;
 
   bool is_ok() const { return outcome == Outcome::kOk; }
+  Call::Status status() const {
+    if (is_ok()) return Call::Status::kOk;
+    return outcome == Outcome::kFail ? Call::Status::kFailed : Call::Status::kUnknown;
+  }
   bool is_read() const { return function == "read" || function == "get"; }
   bool returns_other_number() const {
     return is_ok() && input.integer() && output.integer() && input.integer() != output.integer();
@@ -60,7 +64,13 @@ struct JepsenOps {
   }
 };
 
-JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress);
+// Gets the :value of each event of ops[index], which then keeps none. Returns an error, or "".
+using TransactionReader =
+    std::function<std::string(size_t index, const JepsenOp& op, const Datum& value)>;
+
+// With `read_transaction`, events need neither :f nor :process, as in Elle.
+JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress,
+                          const TransactionReader& read_transaction = {});
 
 // Says that `op` was answered for the wrong key.
 std::string other_key_error(const JepsenOp& op, const Datum& answered_key);
