@@ -17,6 +17,7 @@ BUGS = {
     "dqlite/failed-write": ("dqlite/cluster", "dies of the signal 11"),
     "dqlite/lost-join": ("dqlite/cluster", "faults in its first start stop the cluster"),
     "etcd/early-answer": ("etcd/single", LOST),
+    "etcd/lost-delete": ("etcd/watch", "a watch begins at the wrong revision"),
     "etcd/stale-read": ("etcd/cluster", LOST),
     "nats/all-lose-power": ("nats/cluster", LOST),
     "nats/stream-is-gone": ("nats/log", "no responders"),

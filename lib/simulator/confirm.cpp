@@ -155,9 +155,20 @@ Trial try_without_faults(const SweepOptions& options) {
     }
     return trial;
   }
-  const std::string log = result.digest != 0 ? last_log_lines(spec) : "";
   const std::string& cluster = options.choice.cluster_file.empty() ? options.subject.cluster_file
                                                                    : options.choice.cluster_file;
+  const std::string replay =
+      run_command_line(kSeed, run_flags(cluster, std::string(kNoFaults), assignments));
+  trial.exit_code = exit_code(result);
+  // Most bugs of these kinds need no fault, so they are no sign of a wrong cluster file.
+  if (result.violation && (result.violation->oracle == sim::Oracle::kWatch ||
+                           result.violation->oracle == sim::Oracle::kIsolation)) {
+    trial.stops_sweep = false;
+    trial.failure = fmt::format("a run without any fault does not pass\n{}: {}\nreplay: {}\n",
+                                fingerprint(result), message_of(result), replay);
+    return trial;
+  }
+  const std::string log = result.digest != 0 ? last_log_lines(spec) : "";
   trial.failure = fmt::format(
       "no seeds were swept, because a run without any fault does not pass\n{}: "
       "{}\n{}{}{}\nreplay: {} --trace text\n",
@@ -167,8 +178,7 @@ Trial try_without_faults(const SweepOptions& options) {
           ? "This is a limit of the simulator, and says nothing about the programs."
           : "Check the commands, the ports and the model in the cluster file, and the "
             "answers of its clients.",
-      run_command_line(kSeed, run_flags(cluster, std::string(kNoFaults), assignments)));
-  trial.exit_code = exit_code(result);
+      replay);
   return trial;
 }
 

@@ -33,7 +33,8 @@ struct Trial {
   int exit_code = 0;
   std::vector<sim::NodeActivity> activity = {};  // what the nodes have done
   std::string sharing_problem = {};              // see SharedRuns
-  std::string failure = {};                      // why no seeds may be swept, in whole lines
+  std::string failure = {};                      // why it has not passed, in whole lines
+  bool stops_sweep = true;                       // if it has failed
 };
 
 // Runs the programs twice without faults: from nothing, and from a copy of their boot. They must

@@ -52,8 +52,7 @@ class Sweep {
     trial_ = supervisor_of(options_.subject).before_sweep(options_);
     if (trial_.exit_code != kExitOk) {
       fmt::print(stderr, "{}: {}", program_name(), trial_.failure);
-      write_junit({trial_.exit_code, {trial_.failure}});
-      return trial_.exit_code;
+      if (trial_.stops_sweep) return fail_with_trial();
     }
     struct sigaction action {};
     action.sa_handler = on_interrupt;
@@ -64,6 +63,10 @@ class Sweep {
                             [&] { progress_.show([&] { return progress_text(); }); }};
     if (!run_workers(options_, trial_.sharing_problem, hooks)) return kExitEnvironment;
     progress_.clear();
+    if (trial_.exit_code != kExitOk && !has_violation()) {
+      fmt::print(stderr, "{}: only the run without faults has a violation\n", program_name());
+      return fail_with_trial();
+    }
     complete_record();
     if (!options_.json) print_summary();
     if (options_.shrink_ns > 0 || !options_.junit_file.empty()) tell_stories();
@@ -82,6 +85,11 @@ class Sweep {
   }
 
  private:
+  int fail_with_trial() const {
+    write_junit({trial_.exit_code, {trial_.failure}});
+    return trial_.exit_code;
+  }
+
   uint64_t elapsed_ns() const {
     return static_cast<uint64_t>(
         std::chrono::duration_cast<std::chrono::nanoseconds>(WallClock::now() - began_).count());

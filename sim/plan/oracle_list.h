@@ -41,6 +41,8 @@ enum class Oracle : uint8_t {
   kSetup,
   kClient,
   kLog,
+  kWatch,
+  kIsolation,
   kEventualConsistency,
   kAssertion,
   kRule,

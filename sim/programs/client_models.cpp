@@ -8,7 +8,9 @@
 #include <vector>
 
 #include "core/draw.h"
+#include "sim/programs/list_append.h"
 #include "sim/programs/log_judge.h"
+#include "sim/programs/watches.h"
 #include "sim/workload/call_workload.h"
 #include "sim/workload/counters.h"
 
@@ -44,7 +46,15 @@ std::span<const ClientModel> client_models() {
       {"set", kSet, "read", {"add"}, &set_model(), false, "add {key} {unique}"},
       {"queue", kOther, "dequeue", {"enqueue"}, &queue_model(), true},
       {"mutex", kOther, "acquire", {"release"}, &mutex_model(), true},
-      {"log", kLog, "read", {"append"}, nullptr, false, "append {key} {unique}"},
+      {"log", kLog, "read", {"append", "watch"}, nullptr, false, "append {key} {unique}"},
+      {"watch",
+       kWatch,
+       "get",
+       {"put", "delete", "compact", "watch"},
+       nullptr,
+       false,
+       "put {key} v{unique}"},
+      {"list-append", kLists, "txn", {}, nullptr},
   };
   return kModels;
 }
@@ -82,10 +92,24 @@ Requests requests_for(const ClientModel& model, const std::set<std::string>& ope
   return model_requests(workload);
 }
 
-std::string request_error(const ClientModel* model, const std::string& line) {
+std::string request_error(const ClientModel* model, bool has_watches, const std::string& line) {
   if (words_in(line).empty() || line.find_first_of("\r\n") != std::string::npos)
     return "a request is one line of text";
   if (model == nullptr) return {};
+  if (model->shape == ClientModel::Shape::kLists) {
+    return list_steps_in(line).empty()
+               ? "a request is 'txn' and its steps, each 'read KEY' or 'append KEY NUMBER'"
+               : "";
+  }
+  if (has_watches) {
+    if (watch_call_in(*model, line)) return {};
+    return fmt::format(
+        "a request is {} or 'poll', where AT is a number, next, oldest, newest, newest-N or "
+        "newest+N. No word has '=' or '%', and no value is nil",
+        model->shape == ClientModel::Shape::kLog
+            ? "'read KEY', 'append KEY WORD', 'watch KEY AT'"
+            : "'get KEY', 'put KEY WORD', 'delete KEY', 'compact AT', 'watch AT'");
+  }
   const Call call = call_in(line);
   const std::string command = words_in(model->plain_command)[0];
   if (call.function == model->reader && call.arguments.empty()) return {};
@@ -117,14 +141,21 @@ std::optional<std::string> expected_instead(const ClientModel& model,
   } else if (model.shape == ClientModel::Shape::kLog) {
     if (function == "append" && !whole_number_in(answer)) return "the position of the item";
     if (function == "read" && !log_items_in(answer)) return "words such as 1=5, or an empty line";
+  } else if (model.shape == ClientModel::Shape::kLists) {
+    std::vector<ListStep> steps = list_steps_in(operation.request());
+    const bool has_numbers =
+        answer == "ok" || answer.find_first_not_of("[]-0123456789,'\" \t") == std::string::npos;
+    if (!fill_in_lists(answer, steps) || (letters != nullptr && !has_numbers))
+      return "a list for each read, such as [1 2] [], or 'ok' if there is none";
   } else if (function == "cas" || function == "acquire" || function == "release") {
     if (answer != "true" && answer != "false") return "'true' or 'false'";
   } else if (function != "read" && function != "get" && function != "dequeue") {
     if (answer != "ok") return "'ok'";
   } else if (letters != nullptr) {
     // A wrong value is the server's fault, as long as it could be one.
-    const bool is_single =
-        model.sequential == &register_model() || model.sequential == &queue_model();
+    const bool is_single = model.sequential == &register_model() ||
+                           model.sequential == &queue_model() ||
+                           model.shape == ClientModel::Shape::kWatch;
     if (is_single && answer == "nil") return std::nullopt;
     std::string allowed = *letters + "-0123456789";
     if (model.sequential == &kv_model()) allowed += 'v';

@@ -15,15 +15,15 @@ namespace tally::sim {
 
 struct ClientModel {
   // What a key holds. Queues and mutexes count as others.
-  enum class Shape : uint8_t { kCounter, kValue, kSet, kLog, kOther };
+  enum class Shape : uint8_t { kCounter, kValue, kSet, kLog, kWatch, kLists, kOther };
 
   std::string name;
   Shape shape;
   std::string reader;                 // the function that shows the state of a key
   std::set<std::string> commands;     // all others
-  const SequentialModel* sequential;  // null for counters and logs, which have their own judges
+  const SequentialModel* sequential;  // null for the models that have their own judges
   bool reader_changes_state = false;
-  // The only command for logs and for eventual consistency, as a template, or "".
+  // As a template, the command for logs, watches and eventual consistency, or "".
   std::string plain_command = {};
 };
 
@@ -35,12 +35,12 @@ std::vector<std::string> words_in(const std::string& text);
 Call call_in(const std::string& line);
 
 // Returns requests that use only the functions in `operations`, and are judged as linearizable.
-// REQUIRES: the model is no log.
+// REQUIRES: the model is a counter, or sequential.
 Requests requests_for(const ClientModel& model, const std::set<std::string>& operations);
 
-// Says why a line is neither a read nor the plain command of `model`, or returns "". If that is
-// null, any line will do.
-std::string request_error(const ClientModel* model, const std::string& line);
+// For a model that is not judged as linearizable, says why a line is none of its requests, or
+// returns "". Without a model, any line will do.
+std::string request_error(const ClientModel* model, bool has_watches, const std::string& line);
 
 // Returns the function, the key and the arguments that a client gets for `operation`.
 Call call_for(const ClientOperation& operation);

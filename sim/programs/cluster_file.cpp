@@ -7,15 +7,17 @@
 #include <utility>
 
 #include "core/text.h"
+#include "sim/checker/transactions.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/text_format.h"
 #include "sim/programs/cluster.pb.h"
 #include "sim/programs/command_text.h"
+#include "sim/programs/list_append.h"
 #include "sim/programs/real_files.h"
+#include "sim/programs/watches.h"
 #include "sim/world/digest.h"
 #include "sim/world/narrator.h"
-#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -57,6 +59,7 @@ class ClusterReader {
     read_setup();
     read_check();
     read_model();
+    read_isolation();
     if (error_.empty()) read_requests();
     read_admissions();
     read_known_failures();
@@ -67,6 +70,8 @@ class ClusterReader {
   }
 
  private:
+  using Shape = ClientModel::Shape;
+
   void refuse(const std::string& field, const std::string& reason) {
     if (!error_.empty() || reason.empty()) return;
     std::string place = locations_.of(field);
@@ -221,23 +226,62 @@ class ClusterReader {
                                                            : "the file needs a `model`",
                                          names));
     }
-    std::set<std::string> all = setup_.model->commands;
-    if (!setup_.is_linearizable()) {
-      if (setup_.model->plain_command.empty())
-        return refuse("consistency", "eventual consistency is not for queues and mutexes");
-      if (setup_.has_free_clients)
-        return refuse("clients.free",
-                      "logs and eventual consistency need clients that answer requests");
-      all = {words_in(setup_.model->plain_command)[0]};
+    const bool has_own_order =
+        setup_.model->plain_command.empty() || setup_.has_model(Shape::kWatch);
+    if (setup_.is_eventual && has_own_order)
+      return refuse("consistency",
+                    "eventual consistency is not for queues and mutexes, watches or transactions");
+    if (!setup_.has_model(Shape::kLists)) return read_operations();
+    if (file_.operations_size() > 0)
+      refuse("operations", "transactions have no `operations`; give each kind as a `request`");
+  }
+
+  void read_operations() {
+    const ClientModel& model = *setup_.model;
+    if (!setup_.is_linearizable() && setup_.has_free_clients)
+      return refuse("clients.free",
+                    "watches, logs and eventual consistency need clients that answer requests");
+    std::set<std::string> all = model.commands;
+    if (setup_.is_eventual) all = {words_in(model.plain_command)[0]};
+    all.insert(model.reader);
+    std::set<std::string>& chosen = setup_.operations;
+    chosen = {file_.operations().begin(), file_.operations().end()};
+    if (chosen.empty()) {
+      chosen = all;
+      // The client of a log need not know watches.
+      const auto is_watch = [](const ClusterFile::Request& one) {
+        return one.text().starts_with("watch ");
+      };
+      if (model.shape == Shape::kLog && std::ranges::none_of(file_.request(), is_watch))
+        chosen.erase("watch");
     }
-    all.insert(setup_.model->reader);
-    setup_.operations = {file_.operations().begin(), file_.operations().end()};
-    if (setup_.operations.empty()) setup_.operations = all;
-    if (!std::ranges::includes(all, setup_.operations) || setup_.operations.size() < 2 ||
-        !setup_.operations.contains(setup_.model->reader)) {
-      all.erase(setup_.model->reader);
-      refuse("operations", fmt::format("the operations of this model are {} and one or more of: {}",
-                                       setup_.model->reader, fmt::join(all, ", ")));
+    const bool needs_watches = setup_.has_watches() || model.shape == Shape::kWatch;
+    std::set<std::string> needed = {model.reader};
+    if (needs_watches && all.contains("watch"))
+      needed.insert({words_in(model.plain_command)[0], "watch"});
+    if (!std::ranges::includes(all, chosen) || chosen.size() < 2 ||
+        !std::ranges::includes(chosen, needed)) {
+      for (const std::string& one : needed) all.erase(one);
+      refuse("operations",
+             fmt::format("the operations of this model are {}{}{}", fmt::join(needed, ", "),
+                         all.empty()         ? ""
+                         : needed.size() > 1 ? " and any of: "
+                                             : " and one or more of: ",
+                         fmt::join(all, ", ")));
+    }
+    if (needs_watches && !file_.clients().has_run())
+      refuse("model", "the built-in client has no watches; give `clients` a command in `run`");
+  }
+
+  void read_isolation() {
+    if (file_.has_isolation() && !setup_.has_model(Shape::kLists))
+      refuse("isolation", "isolation is for the model list-append");
+    if (const std::optional<Isolation> level = isolation_named(file_.isolation())) {
+      setup_.isolation = *level;
+    } else {
+      refuse("isolation",
+             fmt::format("{} is no isolation; choose among {}", excerpt(file_.isolation()),
+                         fmt::join(kIsolationNames, ", ")));
     }
   }
 
@@ -274,12 +318,15 @@ class ClusterReader {
   // The file's own rules and assertions can have any name, so a strange one is no error.
   void admit(const std::string& field, const std::string& rule, const std::set<FaultKind>& kinds) {
     setup_.admitted.emplace(rule, kinds);
-    const bool has_log = setup_.model != nullptr && setup_.model->shape == ClientModel::Shape::kLog;
     std::vector<std::string> built_in;
     std::vector<std::string> judged;
     for (const OracleDescription& oracle : all_oracles()) {
+      // A check program may run Elle, which has the same names.
+      if (oracle.oracle == Oracle::kIsolation && !setup_.has_model(Shape::kLists)) continue;
+      if (oracle.oracle == Oracle::kWatch && !setup_.has_watches()) continue;
       built_in.insert(built_in.end(), oracle.clauses.begin(), oracle.clauses.end());
-      if ((oracle.oracle == Oracle::kLog && has_log) ||
+      if ((oracle.oracle == Oracle::kLog && setup_.has_model(Shape::kLog)) ||
+          oracle.oracle == Oracle::kWatch || oracle.oracle == Oracle::kIsolation ||
           (oracle.oracle == Oracle::kEventualConsistency && setup_.is_eventual))
         judged.insert(judged.end(), oracle.clauses.begin(), oracle.clauses.end());
     }
@@ -319,6 +366,17 @@ class ClusterReader {
     return all;
   }
 
+  bool only_reads(const std::string& request) const {
+    if (setup_.model == nullptr || setup_.model->reader_changes_state) return false;
+    if (setup_.has_model(Shape::kLists))
+      return std::ranges::all_of(list_steps_in(request),
+                                 [](const ListStep& one) { return !one.item; });
+    ClientOperation operation;
+    operation.set_request(request);
+    const Call call = setup_.call_of(operation);
+    return call.function == setup_.model->reader || is_of_watch(call);
+  }
+
   void read_requests() {
     if (file_.has_keys()) setup_.key_count = within("keys", file_.keys(), 1, 256);
     if (file_.request().empty()) return;
@@ -336,10 +394,15 @@ class ClusterReader {
       setup_.requests.push_back(
           {.text = text,
            .weight = within(field + ".weight", request.weight(), 0, 1'000'000),
-           .is_read = model != nullptr && !model->reader_changes_state &&
-                      call_in(sample.text).function == model->reader,
+           .is_read = only_reads(sample.text),
            .is_sent_at_end = request.at_end()});
       refuse(field, sample.ok() ? requests_of(setup_).error(sample.text) : sample.error);
+      if (!setup_.has_model(Shape::kLists)) continue;
+      for (const ListStep& step : list_steps_in(sample.text)) {
+        if (step.item &&
+            step.item->find(final_request_from("{unique}", "").text) == std::string::npos)
+          refuse(field, "the item of each append must be {unique}");
+      }
     }
     if (std::ranges::max(setup_.requests, {}, &RequestTemplate::weight).weight == 0)
       refuse("request[0]", "some request needs a `weight` above 0");
@@ -614,65 +677,6 @@ class ClusterReader {
 };
 
 }  // namespace
-
-bool ClusterSetup::shows_readiness() const {
-  const auto shows = [](const Launch& node) { return node.probe || !node.ready_when.empty(); };
-  return setup || std::ranges::any_of(nodes, shows);
-}
-
-bool ClusterSetup::has_first_start() const {
-  const auto prepares = [](const Launch& node) { return node.prepare.has_value(); };
-  return shows_readiness() || std::ranges::any_of(nodes, prepares);
-}
-
-Duration ClusterSetup::calm_start(const Params& params) const {
-  if (has_stages(params)) return election_timeout / 4;
-  return shows_readiness() ? election_timeout / 2 : starts_within;
-}
-
-bool ClusterSetup::replaces_members() const {
-  return std::ranges::any_of(nodes, [](const Launch& node) { return node.member.has_value(); });
-}
-
-bool ClusterSetup::is_linearizable() const {
-  return model != nullptr && model->shape != ClientModel::Shape::kLog && !is_eventual;
-}
-
-std::string ClusterSetup::line_of(const ClientOperation& operation) const {
-  return model != nullptr ? encode_call(call_for(operation)) : operation.request();
-}
-
-std::string ClusterSetup::kind_of(std::string_view request) const {
-  const auto first_word = [](std::string_view text) {
-    return std::string(trimmed(text).substr(0, trimmed(text).find(' ')));
-  };
-  const auto varies = [&](const RequestTemplate& one) {
-    return first_word(one.text) != first_word(final_request_from(one.text, "k0").text);
-  };
-  std::string word = first_word(request);
-  if (std::ranges::any_of(requests, varies)) {
-    std::erase_if(word, [](char c) { return c >= '0' && c <= '9'; });
-  }
-  return printable(word);
-}
-
-Requests requests_of(const ClusterSetup& setup) {
-  const ClientModel* model = setup.model;
-  if (setup.is_linearizable()) {
-    const Requests usual = requests_for(*model, setup.operations);
-    return setup.requests.empty() ? usual : template_requests(setup.requests, usual.error);
-  }
-  // Free clients ask the workload for nothing, so any will do.
-  if (setup.has_free_clients) return requests_for(client_models().front(), {});
-  const auto error = [model](const std::string& line) { return request_error(model, line); };
-  if (!setup.requests.empty()) return template_requests(setup.requests, error);
-  return template_requests({{model->plain_command}, {model->reader + " {key}", 1, true}}, error);
-}
-
-std::string machine_name(size_t number, size_t node_count) {
-  return number < node_count ? fmt::format("n{}", number + 1)
-                             : fmt::format("client{}", number - node_count);
-}
 
 std::string read_cluster_file(const std::string& path, ClusterSetup& setup) {
   const CleanText text = read_cluster_text(path);

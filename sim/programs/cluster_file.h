@@ -62,6 +62,7 @@ struct ClusterSetup {
   const ClientModel* model = nullptr;  // null: no built-in judge
   std::set<std::string> operations;    // the functions that are drawn
   bool is_eventual = false;
+  Isolation isolation = Isolation::kStrictSerializable;
   std::vector<RequestTemplate> requests;  // the file's own
   std::optional<int64_t> key_count;
   // Clauses that are only remarks after a fault of one of these kinds, or of any if there are none.
@@ -88,12 +89,17 @@ struct ClusterSetup {
   // When random faults and free clients begin, counted from the beginning of the test.
   Duration calm_start(const Params& params) const;
   bool replaces_members() const;
-  // Returns true if sim/checker judges the answers.
+  bool has_model(ClientModel::Shape shape) const {
+    return model != nullptr && model->shape == shape;
+  }
+  bool has_watches() const { return operations.contains("watch"); }
+  // Returns true if the answers are judged as linearizable.
   bool is_linearizable() const;
   // Returns true if a driver can be told which of data_nodes to ask.
   bool can_choose_node() const { return clients.empty() || !readers.empty(); }
   // What a client is asked for this operation.
   std::string line_of(const ClientOperation& operation) const;
+  Call call_of(const ClientOperation& operation) const;
   // Requests are counted by their first words.
   std::string kind_of(std::string_view request) const;
   uint32_t node_of_client(size_t client) const { return data_nodes[client % data_nodes.size()]; }

@@ -10,10 +10,11 @@
 #include "sim/programs/eventual_judge.h"
 #include "sim/programs/final_requests.h"
 #include "sim/programs/linearizable_judge.h"
-#include "sim/programs/log_judge.h"
+#include "sim/programs/list_append.h"
 #include "sim/programs/own_rules.h"
 #include "sim/programs/program_clients.h"
 #include "sim/programs/seed_themes.h"
+#include "sim/programs/watch_judge.h"
 
 namespace tally::sim {
 namespace {
@@ -23,6 +24,7 @@ class DrivenClients final : public ProgramClients {
   DrivenClients(Programs& programs, ClientSchedule& clients, const Workload& workload)
       : programs_(programs), clients_(clients), workload_(workload) {
     const ClusterSetup& setup = programs.setup;
+    if (setup.has_watches()) watches_.emplace(*setup.model);
     const auto make = setup.clients.empty() ? make_redis_driver : make_line_driver;
     for (uint32_t client = 0; client < prober(); ++client) {
       Driven& one = all_.emplace_back(client, make(programs, client, std::nullopt));
@@ -58,7 +60,7 @@ class DrivenClients final : public ProgramClients {
   }
 
   void probe() override {
-    final_requests_ = make_final_requests(programs_, workload_);
+    final_requests_ = make_final_requests(programs_, workload_, watches_ ? &*watches_ : nullptr);
     choose_final_request(std::nullopt);
   }
 
@@ -83,8 +85,10 @@ class DrivenClients final : public ProgramClients {
     if (programs_.oracles.has_new_violation() || programs_.oracles.limit()) return;
     if (setup.is_eventual) {
       programs_.report(judge_old_reads(*setup.model, programs_.history));
-    } else if (setup.model != nullptr && !setup.is_linearizable()) {
-      programs_.report(judge_log(programs_.history, /*allows_old_reads=*/false));
+    } else if (setup.has_model(ClientModel::Shape::kLists)) {
+      judge_isolation(programs_, result);
+    } else {
+      programs_.report(judge_streams(setup, programs_.history));
     }
     // A check program may rely on the final requests.
     if (is_done_) return run_check(programs_, text, result);
@@ -96,6 +100,7 @@ class DrivenClients final : public ProgramClients {
   struct Request {
     OperationId id;
     ClientOperation operation;
+    bool is_final = false;
   };
   struct Driven {
     Driven(uint32_t number, std::unique_ptr<Driver> made)
@@ -112,6 +117,10 @@ class DrivenClients final : public ProgramClients {
   };
 
   uint32_t prober() const { return clients_.client_count() - 1; }
+
+  size_t number_of(const Driven& one) const {
+    return static_cast<size_t>(std::ranges::find(all_, one.driver, &Driven::driver) - all_.begin());
+  }
 
   void step(Driven& one) {
     const VirtualTime now = programs_.now();
@@ -131,17 +140,18 @@ class DrivenClients final : public ProgramClients {
   }
 
   // `tallysim explain` finds the lines of a request by the workload's words for it.
-  std::string text_of(const ClientOperation& operation) const {
-    std::string line = programs_.setup.line_of(operation);
+  std::string text_of(const ClientOperation& operation, const std::string& line) const {
     if (!operation.has_add()) return line;
     return fmt::format("{} ({})", workload_.command_text(workload_.request({}, operation)), line);
   }
 
   void send_next(Driven& one) {
-    const auto& [id, operation] = one.requests.front();
+    const auto& [id, operation, is_final] = one.requests.front();
     one.sent_at = programs_.now();
-    programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation));
-    ClientCall call{call_for(operation), id, programs_.setup.line_of(operation), operation.get()};
+    ClientCall call{programs_.setup.call_of(operation), id, programs_.setup.line_of(operation),
+                    operation.get()};
+    if (watches_) watches_->prepare(number_of(one), one.driver->end_count(), call);
+    programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation, call.request));
     for (const std::string& argument : call.arguments) {
       for (const char letter : argument) {
         if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
@@ -159,9 +169,13 @@ class DrivenClients final : public ProgramClients {
     programs_.history.push_back(std::move(call));
   }
 
-  std::optional<std::string> expected_of(const Request& request,
+  std::optional<std::string> expected_of(const Request& request, const Call& call,
                                          const Driver::Answer& answer) const {
     if (programs_.setup.model == nullptr) return std::nullopt;
+    if (watches_ && call.function != "get") {
+      if (watch_answer_in(*programs_.setup.model, call, answer.text)) return std::nullopt;
+      return watch_answer_form(*programs_.setup.model, call);
+    }
     // The built-in client passes on what the server has said, and damage explains any garbage.
     const bool may_be_any = programs_.setup.clients.empty() || programs_.has_damaged_file;
     return expected_instead(*programs_.setup.model, request.operation, answer.text,
@@ -177,7 +191,7 @@ class DrivenClients final : public ProgramClients {
       call.status = answer.status;
       outcome = answer.status == Call::Status::kFailed ? "failed" : "unknown";
       add_to_list(outcome, ": ", answer.text);
-    } else if (const auto expected = expected_of(request, answer)) {
+    } else if (const auto expected = expected_of(request, call, answer)) {
       programs_.oracles.violate(
           Oracle::kClient, "a client prints something that is no answer",
           fmt::format("client {} answers {} with {}; expected {}, or else 'failed' or 'unknown'",
@@ -190,9 +204,10 @@ class DrivenClients final : public ProgramClients {
     call.is_turned_away = answer.is_turned_away;
     call.node = one.driver->node();
     call.return_time = programs_.now().time_since_epoch().count();
+    if (watches_) watches_->on_end(number_of(one), one.call, call);
     const bool names_node = programs_.setup.is_eventual && call.node;
     const std::string text =
-        fmt::format("{}{} -> {}", text_of(request.operation),
+        fmt::format("{}{} -> {}", text_of(request.operation, call.request),
                     names_node ? fmt::format(" at n{}", *call.node + 1) : "", outcome);
     programs_.say(programs_.node_count() + client, text);
     one.sent_at.reset();
@@ -200,7 +215,7 @@ class DrivenClients final : public ProgramClients {
     // A client under load backs off. No checker could order thousands of unknown writes.
     if (call.status == Call::Status::kUnknown && has_heavy_load(programs_.env.params))
       one.rests_until = programs_.now() + programs_.setup.election_timeout / 10;
-    if (client < prober())
+    if (!request.is_final)
       return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
                                      call.outcome());
     last_attempt_ = text;
@@ -214,10 +229,11 @@ class DrivenClients final : public ProgramClients {
     is_done_ = !next;
     // Only one answer counts, so that final reads alone leave a run vacuous.
     if (!next) return clients_.count_answers(1);
-    Driven& one = all_[prober() + (next->reader ? *next->reader + 1 : 0)];
-    one.requests.push_back({{prober() * kLanesPerClient + 1, ++final_count_}, next->operation});
+    Driven& one = all_[next->client.value_or(prober()) + (next->reader ? *next->reader + 1 : 0)];
+    one.requests.push_back(
+        {{one.client * kLanesPerClient + 1, ++final_count_}, next->operation, /*is_final=*/true});
     one.rests_until = programs_.now() + next->pause;
-    one.alarm.set(programs_.env.queue, prober(), due_at(one));
+    one.alarm.set(programs_.env.queue, one.client, due_at(one));
     if (last && !next->restarts_time) return;
     recovered_by_ = programs_.now() + programs_.setup.recovers_within;
     programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
@@ -245,6 +261,8 @@ class DrivenClients final : public ProgramClients {
 
   void report_no_recovery() {
     if (programs_.oracles.violation()) return;
+    // A broken rule is the likely cause, and tells more.
+    if (watches_) programs_.report(judge_streams(programs_.setup, programs_.history));
     if (std::optional<Finding> finding = final_requests_->complaint()) {
       finding->message.insert(0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
                                              programs_.setup.recovers_within / ms(1)));
@@ -266,6 +284,7 @@ class DrivenClients final : public ProgramClients {
   // From prober() on, they share the last client's machine, and make the final requests:
   // first the one that may ask any node, and then the readers.
   std::deque<Driven> all_;
+  std::optional<Watches> watches_;
   std::unique_ptr<FinalRequests> final_requests_;
   std::string sent_letters_;
   VirtualTime recovered_by_ = VirtualTime::max();

@@ -32,6 +32,8 @@ class Driver {
   virtual void make_way() {}
   // The node that has got the last request, if that is known.
   virtual std::optional<uint32_t> node() const = 0;
+  // How often the client has ended, and so has forgotten all.
+  virtual uint64_t end_count() const { return 0; }
   // The earliest time for send().
   virtual VirtualTime ready_at() const { return {}; }
   // REQUIRES: the last request has got its Answer.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -12,6 +13,8 @@
 #include "sim/plan/failure_id.h"
 #include "sim/programs/duties.h"
 #include "sim/programs/eventual_judge.h"
+#include "sim/programs/list_append.h"
+#include "sim/programs/watch_judge.h"
 #include "sim/world/client_schedule.h"
 
 namespace tally::sim {
@@ -24,8 +27,15 @@ constexpr Duration kLeastPause = us(1);
 std::set<std::string> changed_keys(const Programs& programs) {
   const ClientModel& model = *programs.setup.model;
   std::set<std::string> keys;
-  for (const Call& call : programs.history) {
-    if (call.function != model.reader || model.reader_changes_state) keys.insert(call.key);
+  for (const ClientCall& call : programs.history) {
+    if (model.shape == ClientModel::Shape::kLists) {
+      for (const ListStep& step : list_steps_in(call.request)) {
+        if (step.item) keys.insert(step.key);
+      }
+    } else if (!is_of_watch(call) && call.function != "compact" &&
+               (call.function != model.reader || model.reader_changes_state)) {
+      keys.insert(call.key);
+    }
   }
   return keys;
 }
@@ -35,6 +45,8 @@ ClientOperation final_read_of(const ClusterSetup& setup, const std::string& key)
   operation.set_get(!setup.model->reader_changes_state);
   if (setup.is_linearizable() && setup.model->sequential == nullptr) {
     operation.set_counter(key);
+  } else if (setup.has_watches() || setup.has_model(ClientModel::Shape::kLists)) {
+    operation.set_request((setup.has_watches() ? setup.model->reader : "txn read") + " " + key);
   } else {
     operation.set_request(encode_call({.key = key, .function = setup.model->reader}));
   }
@@ -125,10 +137,9 @@ class OpenDuties final : public FinalRequests {
   uint64_t draw_count_ = 0;
 };
 
-class EachOnce final : public FinalRequests {
+class FinalReads final : public FinalRequests {
  public:
-  EachOnce(Programs& programs, const Workload& workload)
-      : programs_(programs), workload_(workload) {
+  explicit FinalReads(const Programs& programs) : programs_(programs) {
     const ClusterSetup& setup = programs.setup;
     if (setup.model != nullptr) {
       for (const std::string& key : changed_keys(programs))
@@ -144,27 +155,13 @@ class EachOnce final : public FinalRequests {
     }
   }
 
-  std::optional<Finding> complaint() const override {
-    return duties_ ? duties_->complaint() : std::nullopt;
-  }
-
   std::optional<Next> next(std::optional<size_t> last) override {
-    if (duties_) return duties_->next(last);
-    const Duration timeout = programs_.setup.election_timeout;
-    Next next{{}, timeout / 10};
     if (last) {
       const ClientCall& ended = programs_.history[*last];
-      if (ended.is_answered() && waiting_.empty())
-        return duties_.emplace(programs_, workload_).next(std::nullopt);
-      if (ended.is_answered() && !has_more_to_read(ended)) waiting_.pop_front();
-      next.pause = ended.is_answered() ? kLeastPause : timeout / 4;
+      if (!ended.is_answered()) return Next{waiting_.front(), programs_.setup.election_timeout / 4};
+      if (!has_more_to_read(ended)) waiting_.pop_front();
     }
-    if (waiting_.empty()) {
-      workload_.choose_probe(next.operation);
-    } else {
-      next.operation = waiting_.front();
-    }
-    return next;
+    return waiting_.empty() ? std::nullopt : std::optional(Next{waiting_.front(), kLeastPause});
   }
 
  private:
@@ -173,10 +170,58 @@ class EachOnce final : public FinalRequests {
            ended.answer() != "nil";
   }
 
-  Programs& programs_;
+  const Programs& programs_;
+  std::deque<ClientOperation> waiting_;
+};
+
+class FinalCommand final : public FinalRequests {
+ public:
+  FinalCommand(const Programs& programs, const Workload& workload)
+      : programs_(programs), workload_(workload) {}
+
+  std::optional<Next> next(std::optional<size_t> last) override {
+    const ClusterSetup& setup = programs_.setup;
+    if (last && programs_.history[*last].is_answered()) return std::nullopt;
+    Next next{{},
+              last ? setup.election_timeout / 4 : kLeastPause,
+              {},
+              /*restarts_time=*/!last && setup.has_watches()};
+    workload_.choose_probe(next.operation);
+    // Only a put is sure to make an event.
+    for (int left = setup.has_model(ClientModel::Shape::kWatch) ? 1000 : 0;
+         left > 0 && setup.call_of(next.operation).function != "put"; --left) {
+      workload_.choose_probe(next.operation);
+    }
+    return next;
+  }
+
+ private:
+  const Programs& programs_;
   const Workload& workload_;
-  std::deque<ClientOperation> waiting_;  // then comes the command
-  std::optional<OpenDuties> duties_;     // after that
+};
+
+// Each part is made when the one before has ended, and may be null.
+class InTurn final : public FinalRequests {
+ public:
+  using Parts = std::deque<std::function<std::unique_ptr<FinalRequests>()>>;
+
+  InTurn(Parts parts, Duration first_pause) : parts_(std::move(parts)), first_pause_(first_pause) {}
+
+  std::optional<Next> next(std::optional<size_t> last) override {
+    std::optional<Next> next = part_ ? part_->next(last) : std::nullopt;
+    for (; !next && !parts_.empty(); parts_.pop_front()) {
+      part_ = parts_.front()();
+      if (part_) next = part_->next(std::nullopt);
+    }
+    if (next && !last) next->pause = first_pause_;
+    return next;
+  }
+  std::optional<Finding> complaint() const override { return part_->complaint(); }
+
+ private:
+  Parts parts_;
+  const Duration first_pause_;
+  std::unique_ptr<FinalRequests> part_;
 };
 
 class UntilAgreement final : public FinalRequests {
@@ -256,9 +301,23 @@ class UntilAgreement final : public FinalRequests {
 
 }  // namespace
 
-std::unique_ptr<FinalRequests> make_final_requests(Programs& programs, const Workload& workload) {
+std::unique_ptr<FinalRequests> make_final_requests(Programs& programs, const Workload& workload,
+                                                   const Watches* watches) {
   if (programs.setup.is_eventual) return std::make_unique<UntilAgreement>(programs, workload);
-  return std::make_unique<EachOnce>(programs, workload);
+  InTurn::Parts parts = {[&] { return std::make_unique<FinalReads>(programs); },
+                         [&] { return std::make_unique<FinalCommand>(programs, workload); },
+                         [&] { return std::make_unique<OpenDuties>(programs, workload); }};
+  if (watches != nullptr) {
+    // A new write may wake a watch that has missed the last. But one that is lost cannot come.
+    parts.insert(parts.begin() + 1, [&programs, watches] {
+      const bool is_whole = judge_streams(programs.setup, programs.history).empty();
+      return is_whole ? make_catching_up(programs, *watches, /*resumes=*/false) : nullptr;
+    });
+    parts.insert(parts.end() - 1, [&programs, watches] {
+      return make_catching_up(programs, *watches, /*resumes=*/true);
+    });
+  }
+  return std::make_unique<InTurn>(std::move(parts), programs.setup.election_timeout / 10);
 }
 
 }  // namespace tally::sim

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "sim/programs/programs.h"
+#include "sim/programs/watches.h"
 #include "sim/world/workload.h"
 
 namespace tally::sim {
@@ -17,6 +18,7 @@ class FinalRequests {
     std::optional<size_t> reader =
         {};                      // the node to ask, as a position in ClusterSetup::data_nodes
     bool restarts_time = false;  // of recovers_within_ms
+    std::optional<uint32_t> client = {};  // in place of the last one
   };
 
   virtual ~FinalRequests() = default;
@@ -31,6 +33,12 @@ class FinalRequests {
 // Usually, these read every key and send a command, until each has an answer. Then every kind of
 // request and every node that has worked must do so again. For eventual consistency, they read each
 // key at all nodes until these agree, send a command, and do so again.
-std::unique_ptr<FinalRequests> make_final_requests(Programs& programs, const Workload& workload);
+std::unique_ptr<FinalRequests> make_final_requests(Programs& programs, const Workload& workload,
+                                                   const Watches* watches);
+
+// Polls each open watch until it has the newest change. With `resumes`, also those that have ended,
+// and then the last client watches all that is left of each stream.
+std::unique_ptr<FinalRequests> make_catching_up(Programs& programs, const Watches& watches,
+                                                bool resumes);
 
 }  // namespace tally::sim

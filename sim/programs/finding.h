@@ -14,6 +14,7 @@ struct Finding {
   std::string clause;
   std::string message;
   std::vector<size_t> calls = {};  // that it is about, as positions in the history
+  bool quotes_calls = false;       // the message does, so the verdict need not
 };
 
 }  // namespace tally::sim

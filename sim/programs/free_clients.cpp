@@ -5,6 +5,8 @@
 
 #include "core/text.h"
 #include "sim/checker/check_text.h"
+#include "sim/checker/transaction_files.h"
+#include "sim/programs/list_append.h"
 #include "sim/programs/own_rules.h"
 #include "sim/programs/program_clients.h"
 
@@ -110,6 +112,7 @@ class FreeClients final : public ProgramClients {
   void judge_history(RunResult& result) {
     CheckOptions options;
     options.budget = 5'000'000;
+    options.isolation = programs_.setup.isolation;
     const TextCheck check =
         check_history_text(history_, programs_.setup.model->name, options, "output");
     if (!check.error.empty()) {
@@ -119,6 +122,7 @@ class FreeClients final : public ProgramClients {
                       printable(check.error)));
     }
     clients_.count_answers(check.result.op_count);
+    if (!check.anomalies.empty()) return report(check.anomalies, result);
     std::string reason = check.result.reason;
     std::ranges::replace(reason, '\n', ' ');
     if (check.result.verdict == CheckResult::Verdict::kViolation) {
@@ -128,6 +132,15 @@ class FreeClients final : public ProgramClients {
       result.set_verdict(
           check.has_answers ? RunResult::Verdict::kUndecided : RunResult::Verdict::kVacuous,
           printable(reason));
+    }
+  }
+
+  void report(const std::vector<Anomaly>& anomalies, RunResult& result) {
+    const JepsenHistory history = read_transactions(history_, "output", {});
+    for (const Anomaly& anomaly : anomalies) {
+      std::string text = anomaly_text(history, anomaly);
+      std::erase(text, '\n');
+      report_anomaly(programs_, {Oracle::kIsolation, anomaly.name, text}, anomaly.cycle, result);
     }
   }
 

@@ -7,7 +7,9 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/programs/list_append.h"
 #include "sim/programs/program_data.h"
+#include "sim/programs/watches.h"
 
 namespace tally::sim {
 namespace {
@@ -41,12 +43,31 @@ Datum final_value_of(const ClientCall& call, const ClientModel* model, std::stri
   using enum ClientModel::Shape;
   if (!call.is_answered() || call.answer() == "ok") return value_in(arguments);
   if (model == nullptr) return value_in(call.answer());
-  const bool is_read = call.function == model->reader && model->sequential != &mutex_model();
+  if (model->shape == kWatch && !is_of_watch(call)) return value_in(call.answer());
+  const bool is_read =
+      is_of_watch(call) || (call.function == model->reader && model->sequential != &mutex_model());
   if (!is_read) return value_in(model->shape == kLog ? call.answer() : arguments);
-  if (model->shape != kSet && model->shape != kLog) return value_in(call.answer());
+  if (model->shape != kSet && model->shape != kLog && !is_of_watch(call))
+    return value_in(call.answer());
   Datum list{Datum::Kind::kList};
   for (const std::string& word : words_in(call.answer())) list.items.push_back(value_in(word));
   return list;
+}
+
+// As Elle has it: [[:append "k0" 5] [:r "k1" [1 2]]].
+Datum transaction_value_of(const ClientCall& call, bool is_end) {
+  using enum Datum::Kind;
+  Datum value{kList};
+  for (const ListStep& step : is_end ? list_steps_of(call) : list_steps_in(call.request)) {
+    Datum last =
+        step.item ? Datum{kAtom, *step.item} : Datum{is_end && call.is_answered() ? kList : kNil};
+    for (const std::string& item : step.list) last.items.push_back({kAtom, item});
+    value.items.push_back(
+        {kList,
+         {},
+         {{kKeyword, step.item ? "append" : "r"}, {kString, step.key}, std::move(last)}});
+  }
+  return value;
 }
 
 Datum event_of(const ClientCall& call, bool is_end, const ClientModel* model, size_t index,
@@ -67,8 +88,13 @@ Datum event_of(const ClientCall& call, bool is_end, const ClientModel* model, si
   add("type", {Datum::Kind::kKeyword, is_end ? outcome : "invoke"});
   add("process", number(process));
   add("f", {is_keyword ? Datum::Kind::kKeyword : Datum::Kind::kString, function});
-  if (model != nullptr) add("key", {Datum::Kind::kString, take_word(rest)});
-  add("value", is_end ? final_value_of(call, model, rest) : value_in(rest));
+  if (model != nullptr && model->shape == ClientModel::Shape::kLists) {
+    add("value", transaction_value_of(call, is_end));
+  } else {
+    if (model != nullptr && !call.key.empty())
+      add("key", {Datum::Kind::kString, rest.empty() ? call.key : take_word(rest)});
+    add("value", is_end ? final_value_of(call, model, rest) : value_in(rest));
+  }
   add("client", number(call.client));
   add("request", {Datum::Kind::kString, call.request});
   if (is_end)

@@ -18,7 +18,7 @@ struct HistoryText {
   std::vector<size_t> calls = {};  // for the :index of each event
 };
 
-// With a `model`, the second word of each request is its :key. Open requests end at `end_ns`.
+// With a `model`, a request for one key has that as its :key. Open requests end at `end_ns`.
 HistoryText jepsen_history_of(const CallHistory& all, const ClientModel* model, int64_t end_ns);
 
 // Counts how the operations in lines of EDN or JSON have ended, by their :f.

@@ -39,6 +39,7 @@ class LineDriver final : public Driver {
     const bool has_own_node = !programs_.setup.readers.empty();
     return has_own_node && (reached.empty() || is_own_read_) ? std::optional(node_) : std::nullopt;
   }
+  uint64_t end_count() const override { return exit_count_ + kill_count_; }
   VirtualTime ready_at() const override { return ready_at_; }
 
   void send(const std::string& request) override {
@@ -88,6 +89,7 @@ class LineDriver final : public Driver {
   };
 
   void kill() {
+    ++kill_count_;
     is_being_killed_ = true;
     program_.machine().kill();
     is_being_killed_ = false;
@@ -136,6 +138,7 @@ class LineDriver final : public Driver {
   bool is_waiting_ = false;
   bool is_being_killed_ = false;
   uint64_t exit_count_ = 0;
+  uint64_t kill_count_ = 0;
   std::optional<Answer> answer_;
   Program program_;
 };

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "sim/programs/client_models.h"
+#include "sim/programs/watches.h"
 
 namespace tally::sim {
 namespace {
@@ -163,6 +164,7 @@ std::vector<Finding> judge_log(const CallHistory& all, bool allows_old_reads) {
   std::map<std::string, LogJudge> judges;
   std::vector<size_t> answered;
   for (size_t index = 0; index < all.size(); ++index) {
+    if (is_of_watch(all[index])) continue;
     judges.try_emplace(all[index].key, all, allows_old_reads, findings).first->second.add(index);
     if (all[index].is_answered()) answered.push_back(index);
   }

@@ -218,7 +218,7 @@ class ProgramPlanner final : public Planner {
     workload.set_think_us_max(election_ms() *
                               drawer.one_of("workload.think_us_max", {100, 200, 400}));
     if (!is_gray) draw_themes(subject, *setup_, drawer, params);
-    if (!setup_->requests.empty()) workload.set_names(workload.names() + 1);
+    if (!setup_->requests.empty() || has_lists()) workload.set_names(workload.names() + 1);
     obey_requests(workload);
     return params;
   }
@@ -282,6 +282,7 @@ class ProgramPlanner final : public Planner {
 
  private:
   int64_t node_count() const { return std::ssize(setup_->nodes); }
+  bool has_lists() const { return setup_->has_model(ClientModel::Shape::kLists); }
   int64_t election_ms() const { return setup_->election_timeout / ms(1); }
 
   int64_t calm_start_ms(const Params& params) const { return setup_->calm_start(params) / ms(1); }
@@ -293,10 +294,11 @@ class ProgramPlanner final : public Planner {
            std::ranges::all_of(setup_->nodes, is_plain);
   }
 
-  // The weights of the file's own requests also decide how many are reads.
+  // The weights of these requests also decide how many are reads.
   void obey_requests(Params::Workload& workload) const {
     if (setup_->key_count) workload.set_names(*setup_->key_count);
-    if (!setup_->requests.empty()) workload.set_get_percent(0);
+    if (!setup_->requests.empty() || setup_->has_watches() || has_lists())
+      workload.set_get_percent(0);
   }
 
   void add_details(uint64_t seed, const FaultDrawer& drawer, uint64_t fault_id,

@@ -70,7 +70,7 @@ void Programs::report(const std::vector<Finding>& findings) {
       const ClientCall& one = history[index];
       involved.push_back(
           {static_cast<uint32_t>(one.client), one.invoke_time, one.return_time, one.request});
-      if (involved.size() > kQuotedMax) continue;
+      if (finding.quotes_calls || involved.size() > kQuotedMax) continue;
       const char* outcome = one.status == Call::Status::kFailed ? "failed" : "unknown";
       message += printable(fmt::format(
           "{} client {}'s {}{} → {} ({} to {} ms)", involved.size() == 1 ? ":" : ";", one.client,

@@ -1,10 +1,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 #include <utility>
 
 #include "core/user_text.h"
 #include "sim/programs/driver.h"
+#include "sim/programs/list_append.h"
 #include "sim/workload/resp_reply.h"
 #include "sim/world/sim_tcp.h"
 
@@ -41,6 +43,19 @@ std::vector<std::string> redis_words(const ClientModel& model, const Call& call)
   return words;
 }
 
+std::deque<std::string> redis_commands(const ClusterSetup& setup, const std::string& request) {
+  if (setup.model == nullptr) return {resp_command(words_in(request))};
+  if (!setup.has_model(ClientModel::Shape::kLists))
+    return {resp_command(redis_words(*setup.model, call_in(request)))};
+  std::deque<std::string> commands = {resp_command({"MULTI"})};
+  for (const ListStep& step : list_steps_in(request)) {
+    commands.push_back(step.item ? resp_command({"RPUSH", step.key, *step.item})
+                                 : resp_command({"LRANGE", step.key, "0", "-1"}));
+  }
+  commands.push_back(resp_command({"EXEC"}));
+  return commands;
+}
+
 std::string plain_answer(const RespReply& reply) {
   if (reply.type != '*') return reply.type == '_' ? "nil" : reply.text;
   std::string words;
@@ -57,6 +72,13 @@ std::string redis_answer(const ClientModel& model, const Call& call, const RespR
     }
     return words;
   }
+  if (model.shape == ClientModel::Shape::kLists) {
+    std::string lists;
+    for (const RespReply& item : reply.items) {
+      if (item.type == '*') add_to_list(lists, " ", "[" + plain_answer(item) + "]");
+    }
+    return reply.type != '*' ? reply.describe() : lists.empty() ? "ok" : lists;
+  }
   if (model.sequential == nullptr) return reply.type == '_' ? "0" : reply.text;
   if (call.function == "cas" || model.sequential == &mutex_model()) {
     return reply.text == "1" ? "true" : reply.text == "0" ? "false" : reply.describe();
@@ -68,8 +90,8 @@ std::string redis_answer(const ClientModel& model, const Call& call, const RespR
 
 bool denies_execution(const RespReply& error) {
   constexpr std::string_view kRefusals[] = {
-      "LOADING", "READONLY", "MISCONF", "MASTERDOWN", "CLUSTERDOWN",        "NOREPLICAS",
-      "NOAUTH",  "DENIED",   "OOM",     "ASK",        "ERR unknown command"};
+      "LOADING", "READONLY", "MISCONF", "MASTERDOWN", "CLUSTERDOWN", "NOREPLICAS",
+      "NOAUTH",  "DENIED",   "OOM",     "ASK",        "EXECABORT",   "ERR unknown command"};
   return error.is_not_applied() ||
          std::ranges::any_of(kRefusals, [&](auto word) { return error.text.starts_with(word); });
 }
@@ -110,8 +132,8 @@ class RedisDriver final : public Driver {
       socket_ = tcp_.connect(machine_, {node_, programs_.setup.redis_port}).socket;
       poller_.watch(socket_, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
     }
-    unsent_ = resp_command(setup.model != nullptr ? redis_words(*setup.model, *call_)
-                                                  : words_in(request));
+    later_ = redis_commands(setup, request);
+    take_command();
   }
 
   Step step() override {
@@ -139,6 +161,16 @@ class RedisDriver final : public Driver {
       return {answer};
     }
     received_ = std::string(rest);
+    if (!later_.empty()) {
+      take_command();
+      return step();
+    }
+    if (programs_.setup.has_model(ClientModel::Shape::kLists)) {
+      if (reply->type == '_') return {fail("EXEC is aborted", /*is_refusal=*/true)};
+      // Redis executes the other steps all the same.
+      const auto error = std::ranges::find(reply->items, '-', &RespReply::type);
+      if (error != reply->items.end()) return {fail(error->text.substr(0, 150))};
+    }
     const Call call = *std::exchange(call_, {});
     const ClientModel* model = programs_.setup.model;
     return {Answer{.text = model != nullptr ? redis_answer(*model, call, *reply)
@@ -148,8 +180,14 @@ class RedisDriver final : public Driver {
   Answer abandon() override { return fail("no answer in time"); }
 
  private:
+  void take_command() {
+    unsent_ = std::move(later_.front());
+    later_.pop_front();
+  }
+
   Answer fail(const std::string& why, bool is_refusal = false) {
-    Answer answer{is_refusal || !unsent_.empty() ? Call::Status::kFailed : Call::Status::kUnknown,
+    Answer answer{is_refusal || !unsent_.empty() || !later_.empty() ? Call::Status::kFailed
+                                                                    : Call::Status::kUnknown,
                   fmt::format("n{}: {}", node_ + 1, why)};
     hang_up();
     call_.reset();
@@ -173,6 +211,8 @@ class RedisDriver final : public Driver {
   TcpSocket socket_ = TcpSocket::kNone;
   std::optional<Call> call_;  // the open request
   std::string unsent_;
+  // Each waits for a reply, so that nothing is executed outside of a refused MULTI.
+  std::deque<std::string> later_;
   std::string received_;
 };
 

@@ -17,11 +17,12 @@ namespace {
 // A shrunken scenario lists its numbers, and those of the last requests must not repeat them.
 constexpr uint64_t kFirstLateUnique = 1'000'000'000;
 constexpr uint64_t kSmallMax = 5;
+constexpr uint64_t kRequestsPerKey = 256;
 
 class TemplateWorkload final : public Workload {
  public:
-  explicit TemplateWorkload(std::vector<RequestTemplate> templates)
-      : templates_(std::move(templates)) {
+  TemplateWorkload(std::vector<RequestTemplate> templates, TemplateStyle style)
+      : templates_(std::move(templates)), style_(style) {
     for (const RequestTemplate& one : templates_) {
       uint64_t count = 0;
       fill_placeholders(one.text, request_placeholders(), [&](const std::string& name) {
@@ -36,6 +37,7 @@ class TemplateWorkload final : public Workload {
     seed_ = seed;
     params_ = params.workload();
   }
+  bool needs_overlaps() const override { return style_.needs_overlaps; }
   void draw_command(const OperationId& id, ClientOperation& operation) const override {
     if (client_of_lane(id.lane) == params_.clients()) return choose_probe(operation);
     const auto lane_count = static_cast<uint64_t>(params_.pipeline());
@@ -43,8 +45,8 @@ class TemplateWorkload final : public Workload {
     const uint64_t ordinal =
         (id.sequence - 1) * static_cast<uint64_t>(params_.clients()) * lane_count + lane;
     choose(draw(seed_, static_cast<uint64_t>(Stream::kWorkload), id.lane, id.sequence),
-           params_.get_percent() > 0 ? Wanted::kCommand : Wanted::kAny,
-           1 + ordinal * uniques_per_request_, operation);
+           wanted_for(id), 1 + ordinal * uniques_per_request_, operation,
+           style_.moves_keys ? ordinal / kRequestsPerKey : 0);
   }
   void draw_query(uint64_t random, ClientOperation& operation) const override {
     choose(random, Wanted::kRead, 2 * kFirstLateUnique + (random >> 16), operation);
@@ -73,11 +75,21 @@ class TemplateWorkload final : public Workload {
   std::string reply_text(std::string_view reply) const override { return std::string(reply); }
 
  private:
-  enum class Wanted : uint8_t { kAny, kRead, kCommand };
+  enum class Wanted : uint8_t { kAny, kRead, kCommand, kWatch, kNoWatch };
+
+  Wanted wanted_for(const OperationId& id) const {
+    if (params_.get_percent() > 0) return Wanted::kCommand;
+    if (id.sequence % 500 == 1) return Wanted::kWatch;
+    const bool is_slow_reader =
+        draw(seed_, static_cast<uint64_t>(Stream::kWorkload), id.lane) % 4 == 0;
+    return is_slow_reader ? Wanted::kNoWatch : Wanted::kAny;
+  }
 
   const RequestTemplate& choose_template(uint64_t random, Wanted wanted) const {
     const auto weight_of = [&](const RequestTemplate& one) {
-      const bool fits = wanted == Wanted::kAny || one.is_read == (wanted == Wanted::kRead);
+      const bool fits = wanted == Wanted::kAny ||
+                        wanted == (one.is_read ? Wanted::kRead : Wanted::kCommand) ||
+                        wanted == (one.is_of_watch ? Wanted::kWatch : Wanted::kNoWatch);
       return fits ? static_cast<uint64_t>(one.weight) : 0;
     };
     uint64_t total = 0;
@@ -90,7 +102,8 @@ class TemplateWorkload final : public Workload {
     return *chosen;
   }
 
-  void choose(uint64_t random, Wanted wanted, uint64_t unique, ClientOperation& operation) const {
+  void choose(uint64_t random, Wanted wanted, uint64_t unique, ClientOperation& operation,
+              uint64_t first_key = 0) const {
     const RequestTemplate& chosen = choose_template(random, wanted);
     std::vector<int64_t>
         unused_keys;  // the keys of one request differ, as long as there are enough
@@ -100,10 +113,10 @@ class TemplateWorkload final : public Workload {
       if (name == "small") return std::to_string(1 + scale(random, kSmallMax));
       if (unused_keys.empty()) {
         unused_keys.resize(static_cast<size_t>(params_.names()));
-        std::iota(unused_keys.begin(), unused_keys.end(), 0);
+        std::iota(unused_keys.begin(), unused_keys.end(), static_cast<int64_t>(first_key));
       }
       const int64_t key = unused_keys[scale(random, unused_keys.size())];
-      std::erase(unused_keys, key);
+      if (!style_.repeats_keys) std::erase(unused_keys, key);
       return fmt::format("k{}", key);
     };
     operation.set_request(fill_placeholders(chosen.text, request_placeholders(), value_of).text);
@@ -111,6 +124,7 @@ class TemplateWorkload final : public Workload {
   }
 
   const std::vector<RequestTemplate> templates_;
+  const TemplateStyle style_;
 
   uint64_t uniques_per_request_ = 1;
   uint64_t seed_ = 0;
@@ -130,10 +144,10 @@ CleanText final_request_from(const std::string& text, const std::string& key) {
       text, {{"key", key}, {"small", "1"}, {"unique", std::to_string(kFirstLateUnique)}});
 }
 
-Requests template_requests(std::vector<RequestTemplate> templates,
-                           decltype(Requests::error) error) {
-  const auto make = [all = std::move(templates)](uint64_t seed, const Params& params) {
-    auto made = std::make_unique<TemplateWorkload>(all);
+Requests template_requests(std::vector<RequestTemplate> templates, decltype(Requests::error) error,
+                           TemplateStyle style) {
+  const auto make = [all = std::move(templates), style](uint64_t seed, const Params& params) {
+    auto made = std::make_unique<TemplateWorkload>(all, style);
     made->redraw(seed, params);
     return made;
   };

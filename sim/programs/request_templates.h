@@ -1,5 +1,5 @@
 // Requests that are drawn from templates, such as "transfer {key} {key} {small}". They serve a
-// cluster file's own requests, logs, and eventual consistency.
+// cluster file's own requests, and the models that are not judged as linearizable.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,13 @@ struct RequestTemplate {
   int64_t weight = 1;
   bool is_read = false;
   bool is_sent_at_end = false;
+  bool is_of_watch = false;  // each client begins with such a one, and some then rarely send more
+};
+
+struct TemplateStyle {
+  bool needs_overlaps = false;  // see Workload
+  bool repeats_keys = false;    // within one request
+  bool moves_keys = false;      // new ones replace old ones, so that lists stay short
 };
 
 // Only their names count.
@@ -26,6 +33,7 @@ CleanText final_request_from(const std::string& text, const std::string& key);
 
 // Their workload only draws. `error` is that of Requests.
 // REQUIRES: some template has a weight.
-Requests template_requests(std::vector<RequestTemplate> templates, decltype(Requests::error) error);
+Requests template_requests(std::vector<RequestTemplate> templates, decltype(Requests::error) error,
+                           TemplateStyle style = {});
 
 }  // namespace tally::sim

@@ -437,6 +437,8 @@ std::string report_html(const RunSpec& spec, const RunResult& result, const Stor
   const bool is_debugger = !debugger.empty();
   std::string page = page_head(title, "report.css", is_debugger);
   page += page_file("report.html");
+  if (result.violation && result.violation->oracle == Oracle::kIsolation)
+    page.insert(page.rfind("</header>"), cycle_html(result.cycle));
   append_data("run", Report(spec, result, story).json(title, replay), page);
   std::vector<std::string_view> scripts = {
       "report_run.js", "report_view.js",     "report_draw.js",    "report_details.js",

@@ -21,6 +21,7 @@ struct ClientCall : Call {
   bool is_turned_away = false;        // `node` has replied, but has not executed it
   std::optional<uint32_t> node = {};  // the number of the host, if it is known
   std::string error = {};             // why there is no result
+  std::optional<size_t> watch = {};   // for a poll: the call that has opened its watch
 
   bool is_answered() const { return status == Status::kOk; }
   // REQUIRES: is_answered()

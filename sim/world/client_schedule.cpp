@@ -90,6 +90,11 @@ void ClientSchedule::schedule_next(const Lane& lane) {
   if (const Duration burst = us(params_.server().burst_us()); burst > Duration(0)) {
     pause += burst - (queue_.now() + pause).time_since_epoch() % burst;
   }
+  if (const Duration beat = us(workload.think_us_max() / 2);
+      beat > Duration(0) && workload_.needs_overlaps()) {
+    const Duration lag = pause / 128;
+    pause += beat - (queue_.now() + pause).time_since_epoch() % beat + lag;
+  }
   push(queue_.now() + pause);
 }
 

@@ -16,6 +16,8 @@ const std::string* known_as(const std::vector<std::string>& texts, const Violati
     const std::string whole = fingerprint(violation);
     for (size_t at = whole.find(text); at != whole.npos; at = whole.find(text, at + 1)) {
       const size_t end = at + text.size();
+      if (violation.oracle == Oracle::kIsolation && whole[end] == '-')
+        continue;  // G0 is no G0-realtime
       if (!is_digit(whole[end]) || !is_digit(whole[end - 1])) return &text;
     }
   }

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/counter/history.h"
+#include "sim/page/cycle.h"
 #include "sim/plan/scenario.pb.h"
 #include "sim/plan/subject.h"
 #include "sim/world/client_schedule.h"
@@ -153,6 +154,7 @@ struct RunResult {
   std::vector<Property> properties;
   // The history of their clients as `check` reads it. Empty if `history` serves instead.
   std::string jepsen_history;
+  Cycle cycle;  // of a violation of Oracle::kIsolation
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
   // How many messages the network has corrupted on purpose. The receivers must reject them.

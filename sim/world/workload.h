@@ -84,6 +84,8 @@ class Workload {
   // Replaces the seed and the parameters with which the workload was made, before its first
   // operation. Only the workloads of cluster files need this (see sim/world/stages.h).
   virtual void redraw(uint64_t /*seed*/, const Params& /*params*/) {}
+  // Returns true if clients shall often begin their operations together, however short these are.
+  virtual bool needs_overlaps() const { return false; }
   // Chooses a pseudo-random command for the operation `id`, and writes it into `operation`. The
   // same `id` must always give the same command.
   virtual void draw_command(const OperationId& id, ClientOperation& operation) const = 0;

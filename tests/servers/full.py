@@ -66,6 +66,28 @@ class FullTest(ClusterTest):
     def test_a_bank_with_transactions_passes(self):
         self.sim("sweep", "--cluster", EXAMPLES / "postgresql/bank.txtpb", "--seeds", "1..15")
 
+    def test_postgresql_keeps_each_level_but_not_the_next(self):
+        shutil.copytree(EXAMPLES / "postgresql", self.folder, dirs_exist_ok=True)
+        text = (self.folder / "isolation.txtpb").read_text()
+        for level, claim, anomaly in (("read committed", "read-committed", None),
+                                      ("read committed", "snapshot-isolation", "isolation: "),
+                                      ("repeatable read", "snapshot-isolation", None),
+                                      ("repeatable read", "serializable", "G2-item"),
+                                      ("serializable", "serializable", None)):
+            with self.subTest(level=level, claim=claim):
+                file = self.write("claim.txtpb", text.replace("repeatable read", level).replace(
+                    "snapshot-isolation", claim))
+                if anomaly:
+                    story = self.shrunken_loss(file, "1..2", "3m", anomaly)
+                    self.assertIn(story.count("operation {"), (2, 3), story)
+                else:
+                    self.sim("sweep", "--cluster", file, "--seeds", "1..5")
+
+    def test_a_watch_of_etcd_misses_a_compacted_delete(self):
+        story = self.shrunken_loss(EXAMPLES / "etcd/watch.txtpb", "1..8", "3m",
+                                   "watch: a watch begins at the wrong revision")
+        self.assertRegex(story, "(?s)delete k.*compact newest")
+
     def test_a_lost_write_of_pysyncobj_is_found_and_shrunk(self):
         story = self.shrunken_loss(EXAMPLES / "pysyncobj/cluster.txtpb", "1..60", "5m")
         self.assertLessEqual(story.count("fault {"), 3, story)
@@ -103,6 +125,7 @@ class FullTest(ClusterTest):
                 ("dqlite/half-bootstrap", "sh", "n1 is no working member"),
                 ("dqlite/lost-join", "sh", "server ID already in use"),
                 ("etcd/early-answer", "etcd-3.4.16", LOST_WRITE),
+                ("etcd/lost-delete", "etcd", "a watch begins at the wrong revision"),
                 ("nomad/empty-node-id", "nomad", "node ID failed"),
                 ("redis/cancelled-migration", "redis-server-8.8.0", LOST_WRITE),
                 ("zookeeper/empty-log", "sh", "FileHeader.deserialize"),
