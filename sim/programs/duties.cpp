@@ -66,7 +66,13 @@ std::vector<Duty> duties_of_kinds(Programs& programs) {
   return duties;
 }
 
-std::optional<Duty> duty_of_node(Programs& programs, size_t reader, bool may_turn_away) {
+// An action may have removed a member, and only a probe tells when a damaged one needs a new disk.
+bool may_be_out(const Programs& programs, uint32_t node) {
+  return !programs.setup.nodes[node].probe &&
+         programs.follows_fault(programs.now(), {ACTION, BIT_ROT, CUT_FILE, WIPE});
+}
+
+std::optional<Duty> duty_of_node(Programs& programs, size_t reader) {
   const uint32_t number = programs.setup.data_nodes[reader];
   std::set<std::string> answered;
   std::set<std::string> replied_to;
@@ -77,35 +83,41 @@ std::optional<Duty> duty_of_node(Programs& programs, size_t reader, bool may_tur
     if (call.is_answered() && is_of_last_client(programs, call)) return std::nullopt;
     if (replied_to.empty() && is_calm(programs, call)) has_failed_early = false;
     has_failed_early |= !has_reply && is_calm(programs, call);
-    may_turn_away |= call.is_turned_away && is_calm(programs, call);
     if (has_reply) replied_to.insert(programs.setup.kind_of(call.request));
     if (call.is_answered()) answered.insert(programs.setup.kind_of(call.request));
   }
   if (replied_to.empty() || programs.setup.nodes[number].probe) return std::nullopt;
-  // An action may have removed a member, and only a probe tells when a damaged one needs a new
-  // disk.
-  if (has_failed_early ||
-      programs.follows_fault(programs.now(), {ACTION, BIT_ROT, CUT_FILE, WIPE})) {
+  if (has_failed_early || may_be_out(programs, number)) {
     excuse(programs, to_string(programs.who(number)),
            has_failed_early ? kFailedEarly : "because of an action or damage; give it a probe");
     return std::nullopt;
   }
-  may_turn_away |= answered.empty();
+  const bool may_turn_away = !must_serve(programs, number);
   const std::set<std::string>& kinds = may_turn_away ? replied_to : answered;
   return Duty{{kinds.begin(), kinds.end()}, reader, may_turn_away};
 }
 
 }  // namespace
 
+bool must_serve(const Programs& programs, uint32_t node) {
+  // The built-in client can tell a refusal of a working node from others.
+  if (programs.setup.clients.empty() || may_be_out(programs, node)) return false;
+  bool has_answered = false;
+  for (const ClientCall& call : programs.history) {
+    if (call.node != node) continue;
+    if (call.is_turned_away && is_calm(programs, call)) return false;
+    has_answered |= call.is_answered();
+  }
+  return has_answered && (programs.setup.data_nodes.size() == 1 || do_followers_serve(programs));
+}
+
 std::vector<Duty> open_duties(Programs& programs) {
   if (!programs.follows_fault(programs.now())) return {};
   const ClusterSetup& setup = programs.setup;
   std::vector<Duty> duties = duties_of_kinds(programs);
   if (!setup.can_choose_node()) return duties;
-  // The built-in client can tell a refusal of a working node from others.
-  const bool may_turn_away = setup.clients.empty() || !do_followers_serve(programs);
   for (size_t reader = 0; reader < setup.data_nodes.size(); ++reader) {
-    if (auto duty = duty_of_node(programs, reader, may_turn_away)) duties.push_back(*duty);
+    if (auto duty = duty_of_node(programs, reader)) duties.push_back(*duty);
   }
   return duties;
 }

@@ -3,6 +3,7 @@
 
 #include <deque>
 
+#include "sim/programs/duties.h"
 #include "sim/programs/final_requests.h"
 
 namespace tally::sim {
@@ -84,13 +85,16 @@ class CatchingUp final : public FinalRequests {
   const Watches::Watcher& watcher() const { return watches_.watchers().at(clients_.front()); }
   int64_t position() const { return watcher().next.at(watcher().stream); }
 
+  bool is_rightly_refused(const ClientCall& call) const {
+    return call.is_turned_away && call.function == "watch" && call.node &&
+           !must_serve(programs_, *call.node);
+  }
+
   // `last` is this client's last request of these.
   bool is_through(std::optional<size_t> last) {
     if (!goals_.contains(watcher().stream) || position() > goals_.at(watcher().stream)) return true;
     if (!resumes_ && !watcher().opened_by) return true;
-    // Only a leader may have to serve.
-    if (last && programs_.history[*last].is_turned_away &&
-        programs_.history[*last].function == "watch" && clients_.front() != last_client_) {
+    if (last && clients_.front() != last_client_ && is_rightly_refused(programs_.history[*last])) {
       ++programs_.remarks["a node refuses to resume a watch after healing"];
       return true;
     }

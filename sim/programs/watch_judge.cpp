@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <set>
 #include <utility>
@@ -156,6 +157,13 @@ class StreamJudge {
          is_of_watch(all_[call]) ? nullptr : "a read shows what nobody has written");
   }
 
+  void add_unplaced(Writes& writes, Change change) {
+    ++writes.used_count;
+    writes.changes.push_back(changes_.size());
+    unplaced_.push_back(changes_.size());
+    changes_.push_back(std::move(change));
+  }
+
   // A read may be the first to show a change, or the only one.
   void credit_read(size_t read) {
     const ClientCall& call = all_[read];
@@ -164,12 +172,8 @@ class StreamJudge {
     const size_t sender =
         writes.unknown.empty() ? writes.answered.begin()->second : writes.unknown[0];
     if (!all_[sender].can_affect(call)) return;
-    if (writes.changes.empty()) {
-      ++writes.used_count;
-      writes.changes.push_back(changes_.size());
-      unplaced_.push_back(changes_.size());
-      changes_.push_back({{0, call.key, call.answer()}, read, sender, 1, INT64_MAX});
-    }
+    if (writes.changes.empty())
+      add_unplaced(writes, {{0, call.key, call.answer()}, read, sender, 1, INT64_MAX});
     size_t& first = changes_[writes.changes[0]].shown_by;
     if (end_of(read) < end_of(first)) first = read;
   }
@@ -180,6 +184,18 @@ class StreamJudge {
     return after == newest_.begin() ? nullptr : std::prev(after)->second;
   }
 
+  // The revisions that a change may have if it happens after `time`, or before it.
+  int64_t lowest_after(int64_t time) const {
+    const Change* before = newest_before(time);
+    return before == nullptr ? 1 : before->revision + 1;
+  }
+  int64_t highest_before(int64_t time) const {
+    for (const auto& [revision, other] : by_revision_) {
+      if (time < begin_of(changes_[other])) return revision - 1;
+    }
+    return INT64_MAX;
+  }
+
   void check_real_time() {
     for (auto one = by_revision_.rbegin(); one != by_revision_.rend(); ++one) {
       const int64_t known_at = end_of(changes_[one->second].shown_by);
@@ -188,11 +204,8 @@ class StreamJudge {
     }
     for (const size_t number : unplaced_) {
       Change& change = changes_[number];
-      if (const Change* before = newest_before(begin_of(change))) change.low = before->revision + 1;
-      for (const auto& [revision, other] : by_revision_) {
-        if (end_of(change.shown_by) < begin_of(changes_[other]))
-          change.high = std::min(change.high, revision - 1);
-      }
+      change.low = lowest_after(begin_of(change));
+      change.high = highest_before(end_of(change.shown_by));
     }
     for (const Change& change : changes_) {
       const Change* known = newest_before(begin_of(change));
@@ -206,11 +219,23 @@ class StreamJudge {
     }
   }
 
+  // No change so far explains the read. Returns true if one more can, from the revision `low` on.
+  bool credit_unknown_write(size_t read, int64_t low) {
+    const ClientCall& call = all_[read];
+    Writes& writes = writes_[{call.key, call.answer()}];
+    if (writes.used_count >= writes.unknown.size()) return false;
+    const size_t first = writes.unknown[0];
+    low = std::max(low, lowest_after(all_[first].invoke_time));
+    const int64_t high = highest_before(end_of(read));
+    if (!all_[first].can_affect(call) || low > high) return false;
+    const auto sender = writes.unknown.size() == 1 ? std::optional(first) : std::nullopt;
+    add_unplaced(writes, {{0, call.key, call.answer()}, read, sender, low, high});
+    return true;
+  }
+
   void check_read(size_t read) {
     const ClientCall& call = all_[read];
     const Writes& writes = writes_[{call.key, call.answer()}];
-    if (writes.used_count < writes.unknown.size() && all_[writes.unknown[0]].can_affect(call))
-      return;
     // Of the key's changes that surely came before the read, the last by revision and by time.
     const Change* floor = newest_before(call.invoke_time);
     const Change* highest = nullptr;
@@ -227,12 +252,14 @@ class StreamJudge {
     size_t source = read;
     for (const size_t number : writes.changes) {
       const Change& one = changes_[number];
-      if (begin_of(one) > end_of(read)) continue;
+      if (one.sender ? begin_of(one) > end_of(read) : one.low > highest_before(end_of(read)))
+        continue;
       if (highest == nullptr || latest == nullptr) return;
       if (one.high >= highest->low && end_of(one.shown_by) >= begin_of(*latest)) return;
       newer = one.high < highest->low ? highest : latest;
       source = source_of(one);
     }
+    if (credit_unknown_write(read, highest == nullptr ? 1 : highest->low + 1)) return;
     if (newer == nullptr) {
       return find("a read shows what nobody has written",
                   fmt::format("no request before explains {}={}", call.key, call.answer()), {read});
@@ -311,7 +338,7 @@ class StreamJudge {
   std::vector<Answer> answers_;
   std::vector<size_t> compactions_;
   std::map<std::pair<std::string, std::string>, Writes> writes_;
-  std::vector<Change> changes_;
+  std::deque<Change> changes_;
   std::map<int64_t, size_t> by_revision_;  // these two have positions in changes_
   std::vector<size_t> unplaced_;
   std::map<int64_t, const Change*> newest_;  // from each time on

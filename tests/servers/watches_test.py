@@ -96,6 +96,31 @@ class WatchTest(ToyTest):
         self.assertEqual(self.verdict("reply", deletes, faults=fault("KILL", 230)), "ok")
         self.assertEqual(self.verdict(dict.fromkeys(("20", "40", "60"), "unknown"), deletes), "ok")
 
+    def test_an_unanswered_delete_that_a_read_shows_has_happened_once(self):
+        requests = "watch 1", "put k0 a", "delete k0", "get k0", "put k0 b", "get k0", "poll"
+        hidden = "reply.replace('20:k0=nil', '')"
+        for flaw, wanted in [("reply", "ok"), (hidden, "watch: a watch skips an event"),
+                             (f"'nil' if reply == 'b' else {hidden}", "watch: a read is stale")]:
+            self.assertEqual(self.verdict(f"'unknown' if reply == '20' else {flaw}", requests),
+                             wanted)
+
+    def test_a_later_delete_explains_no_read(self):
+        self.assertEqual(self.verdict(
+            {"a": "nil", "30": "unknown", "50": "unknown"},
+            ("put k0 a", "get k0", "put k0 b", "delete k0", "put k0 c", "delete k0", "watch 1")),
+            "watch: a read is stale")
+
+    def test_only_a_node_that_need_not_serve_may_refuse_to_resume(self):
+        node = STORE.replace("serve(answer)", """
+def forward(client, verb, *words):
+    return "failed" if %s else ask(IPS[0], client, verb, *words)
+serve(answer if ID == 1 else forward)""")
+        plan = operations(*THREE) + operations("watch 1").replace("client: 0", "client: 1")
+        for refuses, wanted in [("True", "ok"), ("IS_RESTARTED and verb in ('watch', 'poll')",
+                                                 "watch: a watch does not catch up")]:
+            self.python(node % ("reply", refuses), WATCH, 2, CLIENT)
+            self.assertEqual(self.outcome(plan + fault("KILL", 200, 2), duration_ms=300), wanted)
+
     def test_compacted_is_true_only_below_the_compaction(self):
         for start, wanted in (19, "ok"), (20, "watch: a revision is wrongly called compacted"):
             self.assertEqual(self.verdict(
