@@ -234,10 +234,12 @@ foreach(library tally_tools tally_server tally_simulator)
 endforeach()
 # The server level of the simulator is a library of its own, because only it needs net/.
 tally_library(tally_sim_server HEADERS sim SOURCES sim/tally/server LIBRARIES tally_sim tally_net)
-# Unchanged servers run only on x86-64 Linux.
-if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
-  tally_library(tally_process HEADERS sim SOURCES sim/process LIBRARIES tally_sim)
+if(TALLY_LIBDW AND TALLY_LIBELF AND TALLY_ZYDIS)
+  tally_library(tally_process HEADERS sim SOURCES sim/process
+    LIBRARIES tally_sim ${TALLY_LIBDW} ${TALLY_LIBELF} ${TALLY_ZYDIS})
   tally_library(tally_programs HEADERS sim SOURCES sim/programs LIBRARIES tally_process)
+else()
+  add_compile_definitions(TALLY_WITHOUT_PROGRAMS)
 endif()
 
 function(tally_finish_program name)

@@ -5,7 +5,7 @@
 
 int main(int argc, char** argv) {
   tally::sim::enable_server_level();
-#if defined(__linux__) && defined(__x86_64__)
+#ifndef TALLY_WITHOUT_PROGRAMS
   return tally::tools::simulate_tally(argc, argv, tally::sim::open_cluster);
 #else
   return tally::tools::simulate_tally(argc, argv, nullptr);

@@ -42,7 +42,7 @@ sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
   return first;
 }
 
-// Returns the last lines that the programs print in this run.
+// Returns the last lines that the programs print in this run, and their stacks.
 std::string last_log_lines(sim::RunSpec spec) {
   constexpr size_t kLogLinesMax = 12;
   constexpr uint64_t kWallNsMax = 300'000'000'000;
@@ -53,8 +53,11 @@ std::string last_log_lines(sim::RunSpec spec) {
       if (line.is_log()) lines.push_back(to_string(line) + "\n");
       if (lines.size() > kLogLinesMax) lines.pop_front();
     };
-    sim::run(spec);
+    spec.takes_stacks = true;
+    const std::optional<sim::Scene> scene = sim::run(spec).scene;
+    if (!lines.empty()) parent.write("the last lines of the programs:\n");
     for (const std::string& line : lines) parent.write(line);
+    if (scene) parent.write(stacks_text(scene->stacks));
     return kExitOk;
   };
   return output_of_child(collect, kWallNsMax).value_or("");
@@ -171,9 +174,8 @@ Trial try_without_faults(const SweepOptions& options) {
   const std::string log = result.digest != 0 ? last_log_lines(spec) : "";
   trial.failure = fmt::format(
       "no seeds were swept, because a run without any fault does not pass\n{}: "
-      "{}\n{}{}{}\nreplay: {} --trace text\n",
-      fingerprint(result), message_of(result),
-      log.empty() ? "" : "the last lines of the programs:\n", log,
+      "{}\n{}{}\nreplay: {} --trace text\n",
+      fingerprint(result), message_of(result), log,
       result.is_unsupported()
           ? "This is a limit of the simulator, and says nothing about the programs."
           : "Check the commands, the ports and the model in the cluster file, and the "

@@ -115,17 +115,18 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
   sim::RunSpec spec;
   const std::string error = prepare(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
-  if (const int code = prepare_files(options, spec.subject); code != kExitOk) return code;
+  if (const int code = prepare_files(options, spec); code != kExitOk) return code;
   spec.waits_for_recovery = true;
   fmt::print("seed {}: {}\n", spec.seed, run_title(options, loaded.scenario));
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
                                        uint64_t) {
-    if (const int code = save_files(options, world); code != kExitOk) return code;
+    if (const int code = save_files(options, world, result); code != kExitOk) return code;
     if (loaded.capsule) {
       fmt::print("{}", changed_inputs_text(
                            sim::changed_inputs(inputs_of(*loaded.capsule), result.inputs)));
     }
     if (result.is_unsupported()) {
+      if (result.scene) fmt::print("{}", stacks_text(result.scene->stacks, all));
       fmt::print("the simulator has met a limit of its own: {}\n", result.reason);
       return kExitUnsupported;
     }

@@ -182,6 +182,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
       with_commas(result.ops.failed));
   if (fired == 0) text += sim::activity_text(result.activity);
   text += work_text(result.work) + properties_text(properties_of(result));
+  if (result.scene) text += stacks_text(result.scene->stacks);
   if (result.violation) {
     const Violation& violation = *result.violation;
     text += fmt::format("VIOLATION of {} at event {}: {}\n  {}\n", name_of(violation.oracle),

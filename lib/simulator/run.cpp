@@ -82,23 +82,48 @@ std::string flags_of(const SubjectChoice& choice, const RunOptions& options) {
   return run_flags(choice.cluster_file, options.scenario, options.assignments);
 }
 
-int prepare_files(const RunOptions& options, const sim::Subject& subject) {
-  if (!subject.has_programs() && (options.traces_calls || !options.files.empty())) {
-    return usage_error(fmt::format("--{} needs the programs of a cluster file",
-                                   options.traces_calls ? "calls" : "files"));
+int prepare_files(const RunOptions& options, RunSpec& spec) {
+  const auto refuse = [](const std::string& flag) {
+    return usage_error(flag + " needs the programs of a cluster file");
+  };
+  if (!spec.subject.has_programs() && options.traces_calls) return refuse("--calls");
+  for (const auto& [flag, path] :
+       {std::pair("--files", options.files), {"--cores", options.cores}}) {
+    if (path.empty()) continue;
+    if (!spec.subject.has_programs()) return refuse(flag);
+    std::error_code error;
+    std::filesystem::create_directories(path, error);
+    if (!error && std::filesystem::is_empty(path, error)) continue;
+    const int code = usage_error(fmt::format(
+        "{} {}: {}", flag, path, error ? error.message() : "the directory is not empty"));
+    return error ? kExitEnvironment : code;
   }
-  if (options.files.empty()) return kExitOk;
-  std::error_code error;
-  std::filesystem::create_directories(options.files, error);
-  if (!error && std::filesystem::is_empty(options.files, error)) return kExitOk;
-  const int code = usage_error(fmt::format("--files {}: {}", options.files,
-                                           error ? error.message() : "the directory is not empty"));
-  return error ? kExitEnvironment : code;
+  if (options.cores.empty()) return kExitOk;
+  // A wrong answer is found out long after it was given, so this takes a run of its own.
+  RunSpec first = spec;
+  first.waits_for_recovery = false;
+  if (const auto scene = ChildRunner(kNoWallLimitNs).run(first).scene) spec.cores_at = scene->at;
+  spec.cores = options.cores;
+  return kExitOk;
 }
 
-int save_files(const RunOptions& options, const sim::World& world) {
+int save_files(const RunOptions& options, const sim::World& world, const RunResult& result) {
+  int code = kExitOk;
+  std::FILE* out = options.json ? stderr : stdout;
+  if (!options.cores.empty() && result.cores.empty())
+    fmt::print(out, "no core file: no process has crashed, and none runs at a violation\n");
+  for (const sim::CoreFile& core : result.cores) {
+    std::string command;
+    for (const std::string& word : core.command) command += " " + shell_word(word);
+    if (core.error.empty()) {
+      fmt::print(out, "core file of {}:\n {}\n", printable(core.title), printable(command));
+    } else {
+      usage_error(fmt::format("--cores {}: {}", options.cores, core.error));
+      code = kExitEnvironment;
+    }
+  }
   const std::string error = options.files.empty() ? "" : world.save_files(options.files);
-  if (error.empty()) return kExitOk;
+  if (error.empty()) return code;
   usage_error(fmt::format("--files {}: {}", options.files, error));
   return kExitEnvironment;
 }
@@ -162,7 +187,8 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
                                    counted(static_cast<uint64_t>(spec.params.nodes()), "node")));
   }
   spec.traces_calls = options.traces_calls;
-  if (const int code = prepare_files(options, spec.subject); code != kExitOk) return code;
+  spec.takes_stacks = !options.json;
+  if (const int code = prepare_files(options, spec); code != kExitOk) return code;
   if (options.trace == "text" || options.traces_calls || !options.trace_filter.selects_all()) {
     const auto printer =
         std::make_shared<TracePrinter>(options.trace_filter, options.json ? stderr : stdout);
@@ -316,6 +342,7 @@ void print_replay(const SubjectChoice& choice, const RunOptions& options,
                   const sim::Divergence& divergence, EventTexts& events) {
   const std::vector<std::string> changes = sim::changed_inputs(inputs_of(capsule), result.inputs);
   if (!options.json) {
+    if (result.scene) fmt::print("{}", stacks_text(result.scene->stacks));
     if (result.is_unsupported()) fmt::print("  {}\n", result.reason);
     if (result.violation) fmt::print("  {}\n", result.violation->message);
     fmt::print("{} events, digest {:016x}; recorded at commit {}, replayed at commit {}\n",
@@ -364,7 +391,7 @@ int run_command(const SubjectChoice& choice, const RunOptions& options) {
                                        uint64_t wall_ns) {
     sim::apply_expectations(loaded.scenario, result);
     const bool written = (options.history.empty() || write_history(options.history, result)) &&
-                         save_files(options, world) == kExitOk;
+                         save_files(options, world, result) == kExitOk;
     fmt::print("{}", options.json
                          ? result_json(result, replay, wall_ns)
                          : result_text(result, spec.subject, flags_of(choice, options), wall_ns));
@@ -416,7 +443,7 @@ int replay_command(const SubjectChoice& choice, const std::string& what, RunOpti
     if (!options.history.empty() && !write_history(options.history, result)) {
       return kExitEnvironment;
     }
-    if (const int code = save_files(options, world); code != kExitOk) return code;
+    if (const int code = save_files(options, world, result); code != kExitOk) return code;
     print_replay(choice, options, *loaded.capsule, result, outcome, divergence, events);
     if (result.is_unsupported()) return kExitUnsupported;
     return replay_exit_code(outcome);

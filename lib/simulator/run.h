@@ -33,15 +33,16 @@ struct RunOptions {
   bool prints_parameters = false;  // JSON always contains them
   bool traces_calls = false;
   std::string files;  // if not empty, save the files of the nodes in this directory
+  std::string cores;  // the same for core files
   bool json = false;
 };
 
 // Returns run_flags() for these options.
 std::string flags_of(const SubjectChoice& choice, const RunOptions& options);
-// For --files: the first creates the directory before the run, and the second fills it. The first
-// also refuses what only programs have. Each prints its error, and returns the exit code.
-int prepare_files(const RunOptions& options, const sim::Subject& subject);
-int save_files(const RunOptions& options, const sim::World& world);
+// For --files and --cores: the first creates the directories, and the second follows the run. The
+// first also refuses what only programs have. Each prints its error, and returns the exit code.
+int prepare_files(const RunOptions& options, sim::RunSpec& spec);
+int save_files(const RunOptions& options, const sim::World& world, const sim::RunResult& result);
 
 // Returns the seed to use. A seed in `options` wins over a seed in `scenario`. The default is 1.
 uint64_t seed_of(const RunOptions& options, const sim::Scenario& scenario);

@@ -19,6 +19,7 @@
 #include "core/user_text.h"
 #include "lib/cli/command_line.h"
 #include "lib/simulator/check.h"
+#include "lib/simulator/debug.h"
 #include "lib/simulator/diverge.h"
 #include "lib/simulator/explain.h"
 #include "lib/simulator/junit.h"
@@ -104,6 +105,20 @@ CLI::Validator is_time_ms() {
       "give a time in milliseconds, 0 or more, as a whole number");
 }
 
+CLI::Validator is_node() {
+  return CLI::Validator(
+      [](std::string& name) {
+        const std::string number = name.substr(name.starts_with('n') ? 1 : 0);
+        if (number.empty() || number[0] == '0' ||
+            number.find_first_not_of("0123456789") != std::string::npos) {
+          return fmt::format("'{}' is not a node. Write for example n2 or 2", name);
+        }
+        name = number;
+        return std::string();
+      },
+      "");
+}
+
 // Adds the option --seed, which several subcommands have.
 CLI::Option* add_seed(CLI::App& command, uint64_t& seed, const std::string& help) {
   return command.add_option("--seed", seed, help)->type_name("SEED")->check(is_seed);
@@ -148,10 +163,16 @@ void add_cluster(CLI::App& command, std::string& path) {
       ->check(with_advice(non_empty_name, "give the path of a cluster file"));
 }
 
-void add_files(CLI::App& command, std::string& directory) {
+void add_files(CLI::App& command, RunOptions& options) {
+  command
+      .add_option("--cores", options.cores,
+                  "With a cluster file: write core files into this new directory, at each crash "
+                  "and at the violation")
+      ->type_name("DIR")
+      ->check(with_advice(non_empty_name, "give a directory"));
   command
       .add_option(
-          "--files", directory,
+          "--files", options.files,
           "With a cluster file: save the nodes' files in this new directory when the run ends")
       ->type_name("DIR")
       ->check(with_advice(non_empty_name, "give a directory"));
@@ -284,17 +305,7 @@ void add_run_flags(CLI::App& command, RunOptions& options) {
       .add_option("--node", options.trace_filter.nodes,
                   "Print what happens at this node, and the faults. Can be given several times")
       ->type_name("N")
-      ->transform(CLI::Validator(
-          [](std::string& name) {
-            const std::string number = name.substr(name.starts_with('n') ? 1 : 0);
-            if (number.empty() || number[0] == '0' ||
-                number.find_first_not_of("0123456789") != std::string::npos) {
-              return fmt::format("'{}' is not a node. Write for example n2 or 2", name);
-            }
-            name = number;
-            return std::string();
-          },
-          ""))
+      ->transform(is_node())
       ->allow_extra_args(false);
   command
       .add_option(
@@ -336,6 +347,7 @@ class CommandLine {
     add_replay();
     add_shrink();
     add_explain();
+    if (program.open_cluster != nullptr) add_debug();
     add_report();
     add_play();
     add_diverge();
@@ -370,7 +382,7 @@ class CommandLine {
     if (level != nullptr && !has_levels(program_.subject)) level->group("");
     if (program_.open_cluster == nullptr) return;
     add_cluster(command, choice_.cluster_file);
-    if (has_files) add_files(command, run_.files);
+    if (has_files) add_files(command, run_);
     if (!has_calls) return;
     command.add_flag("--calls", run_.traces_calls,
                      "With a cluster file: print the trace, with all system calls");
@@ -522,6 +534,29 @@ class CommandLine {
     add_subject_flags(command, /*has_files=*/true);
   }
 
+  void add_debug() {
+    CLI::App& command =
+        add("debug", "Open gdb on a program of a cluster file, and run forwards or backwards",
+            [this] { return debug_command(choice_, run_, debug_); });
+    command.add_option("capsule", run_.scenario, "A file that a sweep has written, or a scenario")
+        ->required()
+        ->type_name("CAPSULE")
+        ->check(with_advice(non_empty_name, "give a capsule or a scenario"));
+    command
+        .add_option("gdb", debug_.gdb_arguments,
+                    "After --: arguments for gdb, such as -batch -ex bt")
+        ->type_name("ARGUMENT");
+    command.add_option("--node", debug_.node, "The node to debug [default: the one that fails]")
+        ->type_name("N")
+        ->transform(is_node());
+    command
+        .add_option("--at", debug_.at_ms,
+                    "Begin at this time of the story, in milliseconds [default: at the failure]")
+        ->type_name("MS")
+        ->transform(is_time_ms());
+    add_subject_flags(command);
+  }
+
   void add_report() {
     CLI::App& command =
         add("report", "Show a run or a sweep as a web page, or export a run for other programs",
@@ -649,6 +684,7 @@ class CommandLine {
   MergeOptions merge_;
   ShrinkOptions shrink_;
   std::optional<std::string> shrink_time_;
+  DebugOptions debug_;
   DivergeOptions diverge_;
   std::vector<std::string> dumped_;
   CheckFlags check_;

@@ -216,6 +216,10 @@ constexpr FaultTraits kTraits[] = {
      .damages_disk = true},
     {.kind = IDLE, .group = kClients, .scope = kHost, .targets_min = 0, .targets_max = 0},
     {.kind = ASK, .group = kClients, .scope = kHost, .targets_max = 1, .fields = "period_ms"},
+    {.kind = DELAY_THREADS,
+     .group = kPrograms,
+     .scope = kHost,
+     .fields = "by_ms place file ordinal"},
 };
 
 constexpr bool has_row_for_every_kind() {

@@ -286,6 +286,12 @@ std::string action_text(const Fault& fault) {
     case UNSAFE_RECOVER:
       return fmt::format("in a branch of the run, lose all nodes but {}, and recover it", target);
     case STALL_THREADS: return "stall a thread of " + target + duration;
+    case DELAY_THREADS:
+      if (!fault.has_file())
+        return fmt::format("delay threads of {} by up to {} ms{}", target, fault.by_ms(), duration);
+      return fmt::format("delay a thread of {} by {} ms at {}+{:#x}{}", target, fault.by_ms(),
+                         printable(fault.file()), fault.place(),
+                         fault.ordinal() > 1 ? fmt::format(", in pass {}", fault.ordinal()) : "");
     case BACKUP: return fmt::format("take a backup, with {} first in --peers", target);
     case MESSAGES: return messages_text(fault) + duration;
     case ACTION: return fmt::format("run the action {} on {}", printable(fault.action()), target);

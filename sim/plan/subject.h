@@ -23,6 +23,8 @@ class Planner;
 class Shrinker;
 class Story;
 class Workload;
+struct DebuggedRun;
+struct DebuggerExit;
 struct Outline;
 struct RunEnv;
 struct RunResult;
@@ -88,6 +90,7 @@ struct Subject {
   Duration shrink_time = std::chrono::minutes(1);  // unless the user gives another
   // See outline_of() in sim/replay/explain.h.
   Outline (*outline)(const RunResult&, const Story&, size_t line_count_max) = nullptr;
+  DebuggerExit (*debug)(const DebuggedRun&) = nullptr;  // only if has_programs()
 
   bool reports(NoteKind note) const { return std::ranges::count(notes, note) > 0; }
   bool has_counters(const Params& params) const {

@@ -108,7 +108,6 @@ void take_over(const Space& space) {
   for (size_t i = 0; i < space.tasks.size(); ++i) {
     if (i > 0) space.tasks[i]->take_over_beside(first);
     space.tasks[i]->set_vector_state(space.vector_states[i]);
-    space.tasks[i]->set_breakpoints(space.kernel->options.yield_points);
   }
   space.kernel->inherited_bytes += space.resident_bytes;
 }
@@ -178,7 +177,10 @@ int fork_with_machines(std::string& problem) {
   std::string childs_problem;
   problem = os::problem_of([&] {
     // Each child would otherwise read and hash these files anew.
-    for (const os::Kernel* kernel : os::all_kernels()) kernel->files.inputs();
+    for (const os::Kernel* kernel : os::all_kernels()) {
+      kernel->files.inputs();
+      kernel->delays.read_ahead();
+    }
     spaces = os::find_spaces();
     os::check_room_for_copy(spaces);
     for (os::Space& space : spaces) {

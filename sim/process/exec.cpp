@@ -48,7 +48,8 @@ void check_elf(Kernel& kernel, const RealFd& file) {
 }
 
 // Returns the new auxiliary vector.
-std::string correct_auxiliary_vector(Kernel& kernel, Tracee& task, uint64_t address) {
+std::string correct_auxiliary_vector(Kernel& kernel, Thread& thread, uint64_t address) {
+  Tracee& task = *thread.task;
   std::string all;
   for (;;) {
     auto entry = task.get<Elf64_auxv_t>(address + all.size());
@@ -57,6 +58,7 @@ std::string correct_auxiliary_vector(Kernel& kernel, Tracee& task, uint64_t addr
       case AT_SYSINFO_EHDR: value = kRuntimeAddress; break;
       case AT_EXECFN: value = kProgramNameAddress; break;
       case AT_RANDOM: task.write(value, kernel.random_bytes(16)); break;
+      case AT_ENTRY: thread.process->entry_address = value; break;
       case AT_SECURE: value = 0; break;
       case AT_UID:
       case AT_EUID:
@@ -92,10 +94,10 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   }
   check_elf(kernel, *content);
   Tracee& task = *thread.task;
-  kernel.note_mapping(content);
+  kernel.note_mapping(content, file->name);
   kernel.note_mapping(kernel.clock_file);
   task.exec(*content, arguments, environment, *kernel.clock_file);
-  task.set_breakpoints(kernel.options.yield_points);
+  process.code = std::make_shared<Code>();
 
   for (const auto& other : kernel.threads) {
     if (other->process == thread.process && other.get() != &thread) kernel.end_thread(*other);
@@ -103,7 +105,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   task.write(kProgramNameAddress, path);
   process.stack_address = task.registers.rsp;
   process.auxiliary_vector = correct_auxiliary_vector(
-      kernel, task, task.registers.rsp + 8 * (arguments.size() + environment.size() + 3));
+      kernel, thread, task.registers.rsp + 8 * (arguments.size() + environment.size() + 3));
   process.program = file->path();
   process.arguments = std::move(arguments);
   process.environment = environment;

@@ -14,6 +14,7 @@
 #include "sim/process/machine_observer.h"
 #include "sim/process/processor.h"
 #include "sim/process/runtime.h"
+#include "sim/process/thread_delays.h"
 #include "sim/process/volume.h"
 
 namespace tally::sim::os {
@@ -83,6 +84,8 @@ struct Heritage {
   std::vector<std::string> environment;
   std::string auxiliary_vector;
   uint64_t stack_address = 0;
+  uint64_t entry_address = 0;
+  std::shared_ptr<Code> code;
   bool has_shared_memory = false;
   int niceness = 0;  // only told back: the seed decides who runs
 };
@@ -146,6 +149,7 @@ struct SharedSegment {
 // A file in memory that programs have mapped. It may live only in their mappings.
 struct MappedFile {
   std::shared_ptr<RealFd> data;
+  std::string name;
   std::weak_ptr<Inode> written{};  // if a mapping can change a simulated file
 };
 
@@ -206,7 +210,7 @@ struct Kernel {
 
   // ---- memory_calls.cpp
   // Call the first before a task maps `data`. Both return null for a file of the real computer.
-  MappedFile* note_mapping(const std::shared_ptr<RealFd>& data);
+  MappedFile* note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name = "");
   const MappedFile* file_of(const Mapping& mapping) const;
 
   // ---- scheduler.cpp
@@ -214,6 +218,7 @@ struct Kernel {
   int64_t run(int64_t until_ns);
   void finish_call(Thread& thread, int64_t result);
   void stall(Thread& thread) const;
+  [[noreturn]] void give_up_at(const Thread& thread, const std::string& what);
 
   // ---- steps.cpp
   // Call these before the current call has any effect: they may throw StepStop, and the call is
@@ -229,8 +234,10 @@ struct Kernel {
   Thread& add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task, int tid);
   Process* find_process(int pid) const;
   Thread* find_thread(int tid) const;
+  // The one that has just run, or else the oldest, or null.
+  Thread* last_thread_of(const Process& process) const;
   void end_thread(Thread& thread);
-  void end_process(Process& process, int status);
+  void end_process(Process& process, int status, bool is_own_signal = false);
   // Ends the processes of one command, or all, without any signal.
   void end_all(std::optional<int> command = std::nullopt);
   bool has_program() const;
@@ -241,6 +248,7 @@ struct Kernel {
   int64_t origin_ns = 0;  // the monotonic clock at Time()
   Volume volume;
   FileTree files;
+  ThreadDelays delays{*this};
   std::shared_ptr<Sockets> sockets;
   std::vector<std::weak_ptr<Timer>> timers;
   std::map<uint64_t, MappedFile> mapped_files;  // by the real number of their inode
@@ -288,6 +296,7 @@ struct Kernel {
   std::map<std::string, int> refusal_errors;  // of the program, and not of commands
   std::map<std::pair<int, std::string>, uint64_t> refusals_by_command;
   std::string breakdown;
+  std::optional<Stack> stuck_stack;  // of the thread that has caused it
 };
 
 // The beginning of `bytes`, as a string of C.
@@ -307,6 +316,15 @@ bool is_sdk_output(const Kernel& kernel, const Inode& file);
 
 // ---- scheduler.cpp
 int64_t next_yield_ns(Thread& thread);
+
+// ---- stacks.cpp, runtime_stacks.cpp and core_file.cpp
+std::string thread_text(const Thread& thread);
+std::string state_text(const Thread& thread);
+Stack stack_of(const Kernel& kernel, const Thread& thread);
+// Those of the goroutines or Java threads of the thread's process.
+std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread);
+CoreFile write_core(const Kernel& kernel, const Thread& thread, int signal,
+                    const std::string& folder);
 
 // ---- exec.cpp
 // Replaces the program of the thread's process by `file`, which was named `path`.

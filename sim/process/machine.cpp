@@ -191,11 +191,12 @@ void Machine::sync() { kernel_->volume.sync_at_once(); }
 void Machine::set_harsh_disk(bool is_harsh) { kernel_->volume.set_harsh(is_harsh); }
 std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*kernel_, damage); }
 
-Time Machine::run(Time now) {
+Time Machine::run(Time now, int64_t plan_ms) {
   // Within a slice, the machine's clock runs ahead of the world's.
   const int64_t now_ns = now.time_since_epoch().count() + kernel_->origin_ns;
   kernel_->clock->monotonic_ns = std::max(kernel_->now_ns(), now_ns);
   try {
+    kernel_->delays.set_time(plan_ms);
     const int64_t next_ns = kernel_->run(now_ns + os::kSliceNs);
     // No run lasts a year, and the world's arithmetic has limits.
     if (next_ns - now_ns > int64_t{365} * 86'400 * os::kSecondNs) return kNever;
@@ -248,6 +249,41 @@ void Machine::stall_thread(uint64_t choice) {
 void Machine::release_threads() {
   kernel_->calls_until_stall = 0;
   for (const auto& thread : kernel_->threads) thread->is_stalled = false;
+}
+
+bool Machine::begin_delays(const DelayOrder& order) { return kernel_->delays.begin(order); }
+bool Machine::end_delays(int64_t id) { return kernel_->delays.end(id); }
+const std::map<CodePlace, uint64_t>& Machine::delay_counts() const {
+  return kernel_->delays.delay_counts();
+}
+
+Stack Machine::stack_of(int tid) const {
+  return os::stack_of(*kernel_, *kernel_->find_thread(tid));
+}
+
+std::vector<Stack> Machine::stacks() const {
+  if (kernel_->stuck_stack) return {*kernel_->stuck_stack};
+  std::vector<Stack> all;
+  for (const int tid : process_threads()) {
+    for (Stack& one : os::runtime_stacks(*kernel_, *kernel_->find_thread(tid)))
+      all.push_back(std::move(one));
+  }
+  for (const auto& thread : kernel_->threads) {
+    if (thread->task) all.push_back(os::stack_of(*kernel_, *thread));
+  }
+  return all;
+}
+
+std::vector<int> Machine::process_threads() const {
+  std::vector<int> all;
+  for (const auto& [pid, process] : kernel_->processes) {
+    if (const os::Thread* thread = kernel_->last_thread_of(*process)) all.push_back(thread->tid);
+  }
+  return all;
+}
+
+CoreFile Machine::write_core(int tid, int signal, const std::string& folder) const {
+  return os::write_core(*kernel_, *kernel_->find_thread(tid), signal, folder);
 }
 
 void Machine::jump_wall_clock(Duration by) { kernel_->clock->wall_offset_ns += by.count(); }

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/world/scene.h"
 #include "sim/world/step.h"
 
 namespace tally::sim {
@@ -56,6 +57,30 @@ struct Crash {
   bool is_of_command = false;
 };
 
+// A process is about to end by itself or by a signal, or is stuck for good.
+struct Death {
+  int pid = 0;
+  int tid = 0;
+  int own_signal = 0;  // if it has brought that upon itself
+  bool is_of_command = false;
+};
+
+struct CodePlace {
+  std::string file;  // without its folder
+  uint64_t address = 0;
+
+  auto operator<=>(const CodePlace&) const = default;
+};
+
+// Delays the thread that makes the `ordinal`th pass at a place. Without a file, it delays threads
+// again and again, for up to this length, and the address is any number that picks the places.
+struct DelayOrder {
+  int64_t id = 0;
+  CodePlace place;
+  uint64_t ordinal = 1;
+  int64_t length_ms = 0;
+};
+
 struct MachineOptions {
   uint64_t seed = 0;
   uint32_t number = 0;  // in `tcp`
@@ -81,7 +106,7 @@ struct MachineOptions {
   // Absolute paths and their contents. Those below /data are on every new disk, and writable.
   std::map<std::string, std::string> files{};
 
-  // The callbacks must not call the machine.
+  // The callbacks must not call the machine, except for stack_of() and write_core().
   // A line, without its end, that a program has written to the descriptor 1 or 2.
   std::function<void(int descriptor, std::string_view line)> on_line{};
   // The program, and not a command, is about to change /data, or has printed the line `text`
@@ -91,6 +116,9 @@ struct MachineOptions {
   std::function<void(const std::string& text)> on_remark{};
   // A process has died of a signal for its own fault.
   std::function<void(const Crash&)> on_crash{};
+  std::function<void(const Death&)> on_death{};
+  // A thread is being delayed, just as it would by this order at `begin_ms`. Delays need this.
+  std::function<void(const DelayOrder&, int64_t begin_ms, int tid)> on_delay{};
   // If set, gets each system call as text.
   std::function<void(const std::string& text)> on_call{};
   // If set, the machine has /usr/lib/libvoidstar.so, which Antithesis's SDKs look for. This gets
@@ -135,8 +163,9 @@ class Machine {
   // Runs threads until all wait, 200 microseconds have passed, or the disk has reached a crash
   // point. Returns when it must be called again, or kNever. Also call it when sockets are ready,
   // when a disk call has completed, and after any function that changes the machine.
+  // `plan_ms` is the same moment in the time by which delays are ordered.
   // REQUIRES: `now` never goes back.
-  Time run(Time now);
+  Time run(Time now, int64_t plan_ms = 0);
   // Ends all processes at once, also those of commands. The files stay as they are.
   void kill();
   // Sends a signal to the started program, and later to the processes that it leaves behind.
@@ -177,6 +206,12 @@ class Machine {
   // `choice` is any random number. If run() has ended at a step, it is the thread of that step.
   void stall_thread(uint64_t choice);
   void release_threads();
+  // Only one order at a time can be without a file, or this returns false.
+  bool begin_delays(const DelayOrder& order);
+  // Returns true if a thread can go on now.
+  bool end_delays(int64_t id);
+  // For each place at which a thread has been seen.
+  const std::map<CodePlace, uint64_t>& delay_counts() const;
   // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone, and
   // begin anew after a power loss.
   void jump_wall_clock(Duration by);
@@ -203,6 +238,14 @@ class Machine {
   // Hashes of what came from the real computer: files and listings ("/usr/lib/") by the paths that
   // programs see, and "the processor". Reads those files.
   std::map<std::string, uint64_t> inputs() const;
+
+  // None of these four changes a run.
+  Stack stack_of(int tid) const;
+  // Of all threads, goroutines and commands. After a breakdown, that of the thread that was stuck.
+  std::vector<Stack> stacks() const;
+  // One thread of each process.
+  std::vector<int> process_threads() const;
+  CoreFile write_core(int tid, int signal, const std::string& folder) const;
 
   // Returns the content of a file as a program would read it now.
   std::optional<std::string> read_file(const std::string& path) const;

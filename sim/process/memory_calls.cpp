@@ -38,7 +38,8 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
   require(file->can_read(), EACCES);
   // mprotect() can make the mapping writable later, without our knowledge.
   const bool may_write = is_shared && file->can_write();
-  MappedFile* mapped = call.kernel.note_mapping(file->content);
+  MappedFile* mapped = call.kernel.note_mapping(file->content, file->inode->name);
+  if ((protection & PROT_EXEC) != 0) call.process.code->listed_version = 0;
   if (may_write && mapped != nullptr) {
     call.process.has_shared_memory = true;
     mapped->written = file->inode;
@@ -163,7 +164,7 @@ int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
 
 }  // namespace
 
-MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data) {
+MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name) {
   if (!data->is_in_memory()) return nullptr;
   // munmap() does not reach us, so we look from time to time which files are still mapped.
   if (mapped_files.size() > 2 * mapped_count_after_cleaning + 16) {
@@ -179,7 +180,7 @@ MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data) {
     mapped_count_after_cleaning = mapped_files.size();
   }
   data->make_own();
-  return &mapped_files.try_emplace(data->inode_number(), MappedFile{data}).first->second;
+  return &mapped_files.try_emplace(data->inode_number(), MappedFile{data, name}).first->second;
 }
 
 const MappedFile* Kernel::file_of(const Mapping& mapping) const {

@@ -54,6 +54,8 @@ int64_t sys_clone(const Call& call, uint32_t flags, Address stack, Address paren
     child.interrupted_vectors = call.thread.interrupted_vectors;
   }
   if (flags & CLONE_VM) process->memory_id = call.process.memory_id;
+  if ((flags & CLONE_VM) == 0) process->code = std::make_shared<Code>(*process->code);
+  process->code->has_threads |= is_thread;
   if (flags & CLONE_PARENT_SETTID) call.give(parent_tid, tid);
   if (flags & CLONE_PIDFD) {
     call.give(parent_tid, call.process.add(std::make_shared<ProcessFile>(kernel, tid, 0), true));

@@ -54,7 +54,6 @@ Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tra
   thread.tid = tid;
   thread.process = std::move(process);
   thread.task = std::move(task);
-  thread.task->set_breakpoints(options.yield_points);
   return thread;
 }
 
@@ -70,6 +69,16 @@ Thread* Kernel::find_thread(int tid) const {
   return nullptr;
 }
 
+Thread* Kernel::last_thread_of(const Process& process) const {
+  Thread* found = nullptr;
+  for (const auto& thread : threads) {
+    if (thread->task && thread->process.get() == &process &&
+        (found == nullptr || thread->tid == last_tid))
+      found = thread.get();
+  }
+  return found;
+}
+
 void Kernel::end_thread(Thread& thread) {
   if (!thread.task) return;
   thread.wait.reset();
@@ -79,8 +88,10 @@ void Kernel::end_thread(Thread& thread) {
   thread.task.reset();
 }
 
-void Kernel::end_process(Process& process, int status) {
+void Kernel::end_process(Process& process, int status, bool is_own_signal) {
   CHECK(!process.exit_status);
+  if (const Thread* thread = last_thread_of(process); thread != nullptr && options.on_death)
+    options.on_death({process.pid, thread->tid, is_own_signal ? status : 0, process.command != 0});
   for (const auto& thread : threads) {
     if (thread->process.get() == &process) end_thread(*thread);
   }

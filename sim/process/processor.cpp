@@ -70,17 +70,12 @@ uint64_t processor_hash() {
   return hash;
 }
 
-Instruction emulate_instruction(Tracee& task, int64_t now_ns) {
+Instruction emulate_instruction(Tracee& task, uint64_t next_bytes, int64_t now_ns) {
   if (task.fault().si_signo != SIGSEGV || task.fault().si_code != SI_KERNEL) {
     return Instruction::kOther;
   }
   Registers& state = task.registers;
-  std::string code;
-  try {
-    code = task.read(state.rip, 3);
-  } catch (const Errno&) {
-    return Instruction::kOther;
-  }
+  const std::string_view code = bytes_of(next_bytes).substr(0, 3);
   if (code.starts_with("\x0f\xa2")) {
     const CpuidAnswer answer =
         cpuid_answer(static_cast<uint32_t>(state.rax), static_cast<uint32_t>(state.rcx));

@@ -10,7 +10,7 @@ namespace tally::sim::os {
 
 // If the task has faulted at CPUID, RDTSC or RDTSCP, executes this for it and says which it was.
 enum class Instruction : uint8_t { kOther, kCpuid, kTimeStamp };
-Instruction emulate_instruction(Tracee& task, int64_t now_ns);
+Instruction emulate_instruction(Tracee& task, uint64_t next_bytes, int64_t now_ns);
 // A hash of the model and the features that programs see.
 uint64_t processor_hash();
 

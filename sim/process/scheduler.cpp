@@ -1,25 +1,20 @@
 // Chooses a thread, runs it to its next call, and answers that. Only one thread runs at a time.
 #include <sys/syscall.h>
 
-#include <bit>
 #include <cstring>
 
 #include "core/check.h"
 #include "sim/process/calls.h"
 #include "sim/process/socket.h"
+#include "sim/process/turn.h"
 
 namespace tally::sim::os {
 namespace {
 
 constexpr int kClockReadingsPerTurn = 200;
-constexpr unsigned kSilentSecondsMax = 10;
 // The pause of a spinning thread doubles each time, so these add up to two seconds.
 constexpr int kParkingsMax = 14;
 constexpr int64_t kFirstParkingNs = 125'000;
-
-std::string thread_text(const Thread& thread) {
-  return fmt::format("thread {} ({})", thread.tid, thread.name);
-}
 
 // A call takes a microsecond. But then a program that polls would need a million calls for each
 // second. So calls slow down to a millisecond on a machine that never rests. The numbers are
@@ -126,28 +121,6 @@ int64_t at_next_tick(const Kernel& kernel, int64_t ns) {
   return ns == kForeverNs ? ns : (ns + tick_ns - 1) / tick_ns * tick_ns;
 }
 
-// Returns nullopt if the thread spins, or was killed.
-std::optional<Tracee::Stop> run_to_stop(Kernel& kernel, Thread& thread) {
-  using Stop = Tracee::Stop;
-  for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
-    std::optional<Stop> stop = thread.task->resume();
-    if (stop == Stop::kTick || kernel.is_near_memory_limit) enforce_memory_limit(kernel);
-    if (!thread.task) return std::nullopt;
-    if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
-      stop = park_if_spinning(*thread.task, size_t{32} * ticks);
-    }
-    if (stop != Stop::kTick && stop != Stop::kStepped) return stop;
-  }
-  // Only the processor's counters could end this turn at a place that repeats, so the user must.
-  const std::optional<uint64_t> address = address_in_loop(*thread.task);
-  throw Breakdown{fmt::format(
-      "{} has computed for {} seconds without a system call{}", thread_text(thread),
-      kSilentSecondsMax,
-      address ? fmt::format(". If it waits for another thread, give its nodes yields_at: {:#x}",
-                            *address)
-              : "")};
-}
-
 void make_call(Kernel& kernel, Thread& thread) {
   try {
     const int64_t result = answer_call(kernel, thread);
@@ -172,35 +145,24 @@ void take_turn(Kernel& kernel, Thread& thread) {
   kernel.current = &thread;
   kernel.last_tid = thread.tid;
   kernel.clock->readings_left = kClockReadingsPerTurn;
-  std::optional<Tracee::Stop> stop;
-  Instruction instruction = Instruction::kCpuid;
-  // How often a program asks CPUID depends on the processor, so that normally takes no turn.
-  for (int count = 0; instruction == Instruction::kCpuid && count < 10'000; ++count) {
-    stop = run_to_stop(kernel, thread);
-    if (stop != Tracee::Stop::kFault) break;
-    instruction = emulate_instruction(*thread.task, kernel.now_ns());
-  }
+  const TurnEnd end = run_turn(kernel, thread);
   charge_call(kernel, thread);
-  if (!thread.task) return;
-  if (!stop) {
+  if (end == TurnEnd::kSpin) {
     ++kernel.spin_count;
-    // It may well wait for a thread that we have stalled.
-    const bool has_stall = std::ranges::any_of(kernel.threads, &Thread::is_stalled);
+    // It may well wait for a thread that we have stalled or delayed.
+    const bool has_stall = std::ranges::any_of(kernel.threads, &Thread::is_stalled) ||
+                           kernel.delays.held_until_ns() > kernel.now_ns();
     if (has_stall) thread.fruitless_count = std::min(thread.fruitless_count, kParkingsMax - 3);
     if (thread.fruitless_count >= kParkingsMax) {
-      throw Breakdown{thread_text(thread) + " is in a loop that never yields"};
+      kernel.give_up_at(thread, "is in a loop that never yields");
     }
-    thread.parked_until_ns = kernel.now_ns() + (kFirstParkingNs << thread.fruitless_count++);
-    return;
+    thread.parked_until_ns =
+        std::max(kernel.delays.held_until_ns(),
+                 kernel.now_ns() + (kFirstParkingNs << thread.fruitless_count++));
   }
-  if (stop == Tracee::Stop::kBreakpoint) {
-    thread.parked_until_ns = kernel.now_ns() + next_yield_ns(thread);
-    return;
-  }
-  if (stop == Tracee::Stop::kFault) {
-    if (instruction == Instruction::kOther) deliver_fault(kernel, thread);
-    return;
-  }
+  if (end == TurnEnd::kYield) thread.parked_until_ns = kernel.now_ns() + next_yield_ns(thread);
+  if (end == TurnEnd::kFault) deliver_fault(kernel, thread);
+  if (end != TurnEnd::kCall) return;
   thread.call_number = thread.task->registers.orig_rax;
   if (thread.call_number != SYS_sched_yield) thread.fruitless_count = 0;
   kernel.may_take_step = kernel.options.on_step && thread.process->command == 0;
@@ -209,6 +171,12 @@ void take_turn(Kernel& kernel, Thread& thread) {
 }
 
 }  // namespace
+
+void Kernel::give_up_at(const Thread& thread, const std::string& what) {
+  stuck_stack = stack_of(*this, thread);
+  if (options.on_death) options.on_death({thread.process->pid, thread.tid});
+  throw Breakdown{thread_text(thread) + " " + what};
+}
 
 void Kernel::stall(Thread& thread) const {
   thread.is_stalled = true;

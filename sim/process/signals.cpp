@@ -88,13 +88,16 @@ void interrupt_wait(Kernel& kernel, Thread& thread, const SignalAction& action) 
 
 void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
   constexpr std::array kFaults = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP};
-  if (is_own && std::ranges::count(kFaults, signal) > 0) {
+  const bool is_crash = is_own && std::ranges::count(kFaults, signal) > 0;
+  if (is_crash) {
     const Crash crash{process.program.substr(process.program.rfind('/') + 1), signal,
                       process.command != 0};
     if (kernel.options.on_crash) kernel.options.on_crash(crash);
     if (!crash.is_of_command && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
   }
-  kernel.end_process(process, signal);
+  // SIGPIPE is how most pipelines end, but no server should.
+  const bool ends_server = process.parent == 1 && (signal == SIGPIPE || signal == SIGXFSZ);
+  kernel.end_process(process, signal, is_crash || ends_server);
 }
 
 void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {

@@ -104,7 +104,7 @@ std::unique_ptr<Tracee> Tracee::clone(bool shares_memory) {
   auto made = std::make_unique<Tracee>(clone_task(shares_memory));
   made->wait();
   made->registers = registers;
-  made->start_ticks();
+  made->begin_life();
   return made;
 }
 
@@ -130,13 +130,13 @@ void Tracee::take_over(pid_t parked) {
   add_task(pid_ = parked);
   while (WSTOPSIG(wait()) != SIGSTOP) ptrace(PTRACE_CONT, pid_, 0, 0);
   must(ptrace(PTRACE_SETOPTIONS, pid_, 0, kTraceOptions), "trace");
-  start_ticks();
+  begin_life();
 }
 
 void Tracee::take_over_beside(Tracee& first) {
   add_task(pid_ = first.clone_task(/*shares_memory=*/true));
   wait();
-  start_ticks();
+  begin_life();
 }
 
 void Tracee::exec(const RealFd& program, const std::vector<std::string>& arguments,
@@ -168,7 +168,7 @@ void Tracee::exec(const RealFd& program, const std::vector<std::string>& argumen
                    {kClockAddress, kPageBytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED}),
                "share its clock");
   inject(SYS_arch_prctl, {ARCH_SET_CPUID, 0});  // not all processors can
-  start_ticks();
+  begin_life();
 }
 
 // There is no gate yet, so the next instructions are replaced by one for a moment.
@@ -187,22 +187,38 @@ void Tracee::install_runtime() {
   ptrace(PTRACE_POKETEXT, pid_, address, original);
 }
 
-void Tracee::start_ticks() {
+void Tracee::begin_life() {
+  debug_registers_.clear();
   constexpr timeval kTick{0, kTickMs * 1000};
   put(kScratchAddress, itimerval{kTick, kTick});
   must_succeed(inject(SYS_setitimer, {ITIMER_PROF, kScratchAddress}), "set a timer");
 }
 
-void Tracee::set_breakpoints(const std::vector<uint64_t>& addresses) const {
+void Tracee::set_debug_registers(const std::vector<DebugRegister>& all) {
+  if (all == debug_registers_) return;
   const auto set = [&](size_t index, uint64_t value) {
     must(ptrace(PTRACE_POKEUSER, pid_, offsetof(user, u_debugreg) + 8 * index, value),
-         "set a breakpoint for yields_at");
+         "set a debug register, as for yields_at");
   };
-  uint64_t enabled = 0;
-  for (size_t i = 0; i < addresses.size(); ++i) {
-    set(i, addresses[i]);
-    set(7, enabled |= uint64_t{1} << 2 * i);
+  // Linux checks each address against the length that is enabled.
+  if (!std::exchange(debug_registers_, all).empty()) set(7, 0);
+  uint64_t control = 0;
+  for (size_t i = 0; i < all.size(); ++i) {
+    set(i, all[i].address);
+    const uint64_t length = all[i].length == 8 ? 2 : all[i].length - 1U;
+    control |= uint64_t{1} << 2 * i | (length << 2 | all[i].kind) << (16 + 4 * i);
   }
+  if (control != 0) set(7, control);
+}
+
+bool Tracee::note_met_watches() {
+  const size_t count = met_watches_.size();
+  for (size_t i = 0; i < debug_registers_.size(); ++i) {
+    if (debug_registers_[i].kind == DebugRegister::kExecute) continue;
+    if ((ptrace(PTRACE_PEEKUSER, pid_, offsetof(user, u_debugreg[6]), 0) >> i & 1) != 0)
+      met_watches_.push_back(debug_registers_[i]);
+  }
+  return met_watches_.size() > count;
 }
 
 // ---- Running
@@ -227,6 +243,8 @@ Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
   constexpr uint64_t kResumeFlag = 0x10000;
   const bool is_injected = &state != &registers;
   state.orig_rax = ~uint64_t{0};
+  // Linux counts the end of a skipped call as a step.
+  bool leaves_call = is_step && is_in_call_;
   if (state.rip == passed_rip_) state.eflags |= kResumeFlag;
   // If this failed and we went on, Linux would execute the program's call.
   must(ptrace(PTRACE_SETREGS, pid_, 0, &state), "set a program's registers");
@@ -239,7 +257,8 @@ Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
     if (!is_injected) passed_rip_ = (state.eflags & kResumeFlag) != 0 ? state.rip : 0;
     state.eflags &= ~(kTrapFlag | kResumeFlag);
     if (is_step && static_cast<int64_t>(state.orig_rax) >= 0) state.r11 &= ~kTrapFlag;
-    if (status >> 16 == PTRACE_EVENT_SECCOMP) return Stop::kCall;
+    is_in_call_ = status >> 16 == PTRACE_EVENT_SECCOMP;
+    if (is_in_call_) return Stop::kCall;
     const int signal = WSTOPSIG(status);
     if (signal == SIGPROF && !is_step && !is_injected) return Stop::kTick;
     if (signal == SIGTRAP && is_injected) return Stop::kStepped;
@@ -250,6 +269,8 @@ Tracee::Stop Tracee::go_on(Registers& state, bool is_step) {
     ptrace(PTRACE_GETSIGINFO, pid_, 0, &fault_);
     if (fault_.si_code <= 0) continue;  // another process has sent it
     if (signal != SIGTRAP || fault_.si_code == SI_KERNEL) return Stop::kFault;
+    if (std::exchange(leaves_call, false) && fault_.si_code == TRAP_BRKPT) continue;
+    if (fault_.si_code != TRAP_BRKPT && note_met_watches()) return Stop::kWatch;
     if (fault_.si_code == TRAP_HWBKPT) return Stop::kBreakpoint;
     if (is_step) return Stop::kStepped;
   }
@@ -325,6 +346,16 @@ void Tracee::write(uint64_t address, std::string_view bytes) const {
   require(process_vm_writev(pid_, &here, 1, &there, 1, 0) == std::ssize(bytes), EFAULT);
 }
 
+std::optional<uint64_t> Tracee::peek(uint64_t address) const {
+  errno = 0;
+  const long word = ptrace(PTRACE_PEEKTEXT, pid_, address, 0);
+  return errno == 0 ? std::optional(static_cast<uint64_t>(word)) : std::nullopt;
+}
+
+bool Tracee::poke(uint64_t address, uint64_t word) const {
+  return ptrace(PTRACE_POKETEXT, pid_, address, word) == 0;
+}
+
 std::string Tracee::vector_state() const {
   std::string state(16384, '\0');
   iovec buffer{state.data(), state.size()};
@@ -365,7 +396,8 @@ std::vector<Mapping> Tracee::mappings(bool with_flags) const {
     char dash = 0;
     std::string device;
     fields >> std::hex >> one.begin >> dash >> one.end >> one.permissions >> one.offset >> device >>
-        std::dec >> one.inode >> one.name;
+        std::dec >> one.inode >> std::ws;
+    std::getline(fields, one.name);
   }
   return all;
 }

@@ -11,8 +11,10 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "sim/process/real_fd.h"
@@ -31,14 +33,26 @@ struct Mapping {
   bool is_shared() const { return permissions[3] == 's'; }
 };
 
+// What one of the processor's debug registers waits for.
+struct DebugRegister {
+  enum Kind : uint8_t { kExecute = 0, kWrite = 1, kAccess = 3 };
+  uint64_t address = 0;
+  Kind kind = kExecute;
+  uint8_t length = 1;  // 1, 2, 4 or 8, and a divisor of the address
+
+  bool operator==(const DebugRegister&) const = default;
+};
+inline constexpr size_t kDebugRegisterCount = 4;
+
 class Tracee {
  public:
   enum class Stop : uint8_t {
-    kCall,     // before a system call
-    kFault,    // the processor has refused an instruction; see fault()
-    kTick,     // the task has used another kTickMs of processor time
-    kStepped,  // only after step()
-    kBreakpoint,
+    kCall,        // before a system call
+    kFault,       // the processor has refused an instruction; see fault()
+    kTick,        // the task has used another kTickMs of processor time
+    kStepped,     // only after step()
+    kBreakpoint,  // of a debug register
+    kWatch,       // after the instruction that has met one
   };
   static constexpr int kTickMs = 10;
 
@@ -64,8 +78,11 @@ class Tracee {
   // Makes the task execute a call that filter.cpp allows. Leaves `registers` alone.
   int64_t inject(long number, const Arguments& arguments);
 
-  // Uses the processor's four registers for that, which exec() clears and clone() does not copy.
-  void set_breakpoints(const std::vector<uint64_t>& addresses) const;
+  // exec() clears them, and no copy has them. This is quick if nothing changes.
+  void set_debug_registers(const std::vector<DebugRegister>& all);
+  // Lets none of them stop the task before its next instruction.
+  void pass_breakpoint() { passed_rip_ = registers.rip; }
+  std::vector<DebugRegister> take_met_watches() { return std::exchange(met_watches_, {}); }
 
   // Continues with `registers`, and updates them. A call at which the task has stopped is skipped.
   Stop resume() { return go_on(registers, false); }
@@ -88,6 +105,10 @@ class Tracee {
     write(address, {reinterpret_cast<const char*>(&value), sizeof value});
   }
 
+  // These also reach code.
+  std::optional<uint64_t> peek(uint64_t address) const;
+  bool poke(uint64_t address, uint64_t word) const;
+
   // The floating-point and vector registers, in the format of XSAVE.
   std::string vector_state() const;
   void set_vector_state(std::string state) const;
@@ -107,11 +128,15 @@ class Tracee {
   int64_t call_at(uint64_t address, long number, const Arguments& arguments);
   uint64_t open(const RealFd& file, int flags);
   void install_runtime();
-  void start_ticks();
+  void begin_life();
+  bool note_met_watches();
 
   pid_t pid_;  // 0 once the task has been reaped
   siginfo_t fault_{};
   uint64_t passed_rip_ = 0;  // a breakpoint here has already stopped the task
+  bool is_in_call_ = false;
+  std::vector<DebugRegister> debug_registers_;
+  std::vector<DebugRegister> met_watches_;
 };
 
 template <class T>

@@ -27,9 +27,10 @@ constexpr int64_t kProgramNodesMax = 9;
 constexpr int64_t kProgramClientsMax = 64;
 
 constexpr FaultKind kProgramFaults[] = {
-    PARTITION,   ISOLATE_LEADER, ONE_WAY,    BRIDGE,    RING,        FLAP,       SLOW_LINK,
-    RESET_LINKS, RESET_CLIENTS,  CRASH,      CRASH_ALL, CRASH_POINT, KILL,       STOP,
-    PAUSE,       STALL_THREADS,  CLOCK_JUMP, SLOW_DISK, DISK_STALL,  SYNC_FAILS, DISK_FULL};
+    PARTITION,  ISOLATE_LEADER, ONE_WAY,       BRIDGE,        RING,       FLAP,
+    SLOW_LINK,  RESET_LINKS,    RESET_CLIENTS, CRASH,         CRASH_ALL,  CRASH_POINT,
+    KILL,       STOP,           PAUSE,         STALL_THREADS, CLOCK_JUMP, SLOW_DISK,
+    DISK_STALL, SYNC_FAILS,     DISK_FULL,     DELAY_THREADS};
 
 // Few servers promise to survive these, so a file must list them.
 constexpr FaultKind kProgramDamage[] = {BIT_ROT, CUT_FILE, WIPE};

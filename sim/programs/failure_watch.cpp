@@ -46,11 +46,11 @@ void FailureWatch::on_line(std::string_view line) {
   const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
   const std::vector<std::string>& texts = program_.launch().fails_when;
   if (const std::string report = sanitizer_report_in(line); !report.empty()) {
-    lines_.push_back({LogQuote(report), ""});
+    lines_.push_back({LogQuote(report), "", programs_.now()});
   } else if (!lines_.empty() && lines_.back().quote.wants_more() && !trimmed(line).empty()) {
     lines_.back().quote.add(without_colours(line));
   } else if (const auto text = std::ranges::find_if(texts, is_in_line); text != texts.end()) {
-    lines_.push_back({LogQuote(without_colours(line)), printable(*text)});
+    lines_.push_back({LogQuote(without_colours(line)), printable(*text), programs_.now()});
   } else {
     return;
   }
@@ -81,10 +81,11 @@ std::string FailureWatch::Marked::clause() const {
 }
 
 void FailureWatch::report_line(const Marked& marked) {
-  programs_.oracles.violate(
-      Oracle::kProcess, marked.clause(),
+  program_.blame(
+      marked.clause(),
       fmt::format("{} prints {}{}", to_string(programs_.who(program_.number())),
-                  marked.matched.empty() ? "" : "a text of fails_when: ", marked.quote.text()));
+                  marked.matched.empty() ? "" : "a text of fails_when: ", marked.quote.text()),
+      marked.at);
 }
 
 void FailureWatch::finish() {
@@ -101,9 +102,10 @@ void FailureWatch::report() {
   } else if (crash_) {
     const ProgramLog& log = program_.log();
     const std::string error = log.symptom(crashed_at_ - kMoment);
-    programs_.oracles.violate(
-        Oracle::kProcess, with_symptom("a process crashes", both(text_of(*crash_), error)),
-        fmt::format("on {}, {}{}", name, text_of(*crash_), log.last_words(crashed_at_ - kMoment)));
+    program_.blame(
+        with_symptom("a process crashes", both(text_of(*crash_), error)),
+        fmt::format("on {}, {}{}", name, text_of(*crash_), log.last_words(crashed_at_ - kMoment)),
+        crashed_at_, crashed_at_);
   }
   crash_.reset();
   seen_at_.reset();

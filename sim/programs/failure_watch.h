@@ -35,6 +35,7 @@ class FailureWatch {
   struct Marked {
     LogQuote quote;
     std::string matched;  // the text of `fails_when` that it contains, or "" for a sanitizer
+    VirtualTime at;
 
     std::string clause() const;
   };

@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "sim/process/debugger/debugger.h"
 #include "sim/programs/cluster_file.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/programs/program_planner.h"
@@ -31,6 +32,7 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
   subject.shrink_steps = shrink_programs;
   subject.shrink_time = std::chrono::minutes(5);
   subject.outline = outline_of_programs;
+  subject.debug = debug_run;
   plan_for_programs(subject, setup);
   return std::nullopt;
 }

@@ -17,7 +17,11 @@ namespace tally::sim {
 
 ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
     : Cluster(run),
-      programs_{.setup = setup, .env = run.hosts, .tracing = run.tracing, .faults = run.faults} {
+      programs_{.setup = setup,
+                .spec = run.spec,
+                .env = run.hosts,
+                .tracing = run.tracing,
+                .faults = run.faults} {
   CHECK(run.hosts.params.nodes() == std::ssize(setup.nodes));
   if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
   for (uint32_t number = 0; number < programs_.node_count(); ++number) {
@@ -123,6 +127,7 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
     const ProcessHost& node = *nodes_[number];
     switch (fault.kind()) {
       case DISK_FULL: count += node.program().machine().disk_trouble_count(); break;
+      case DELAY_THREADS: count += node.delay_count(fault); break;
       case SLOW_DISK:
       case DISK_STALL: count += node.point_count(DiskPoint::kBeforeSync); break;
       default: return std::nullopt;
@@ -230,6 +235,10 @@ void ProcessCluster::count_work() {
     programs_.work.faults[fault_name(kind)].bad = count;
   for (const auto& [name, command] : programs_.setup.nodes.front().actions)
     programs_.work.actions[printable(name)];
+  for (const auto& node : nodes_) {
+    for (const auto& [place, count] : node->program().machine().delay_counts())
+      programs_.work.places[fmt::format("{}+{:#x}", printable(place.file), place.address)] += count;
+  }
   run_.result.work = programs_.work;
 }
 
@@ -278,6 +287,10 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   for (const Program* program : programs_.all) program->recorder().add_to(result);
   result.inputs["the cluster file"] = programs_.setup.hash;
   for (const Program* program : programs_.all) result.inputs.merge(program->machine().inputs());
+  if (run_.spec.record)
+    result.record.mutable_delay()->Add(programs_.delays.begin(), programs_.delays.end());
+  result.cores = programs_.cores;
+  result.scene = find_scene();
 }
 
 std::string ProcessCluster::save_files(const std::string& directory) {

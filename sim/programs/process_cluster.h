@@ -72,6 +72,12 @@ class ProcessCluster final : public Cluster {
   void heal();
   void run_setup();
 
+  // ---- process_scene.cpp
+  void write_cores_if_due();
+  std::optional<Scene> find_scene() const;
+  Scene scene_of_hang() const;
+  Scene scene_of_answers(const Violation& violation) const;
+
   bool is_left_out(const ProcessHost& node) const;
   bool has_failed(const ProcessHost& node) const;
   bool can_do_without(const Program& program, const std::string& lack) const;
@@ -89,6 +95,7 @@ class ProcessCluster final : public Cluster {
   std::optional<Program> setup_machine_;
   std::optional<Errand> setup_;
   bool has_setup_said_complete_ = false;
+  bool has_written_cores_ = false;
   ClientAlarm setup_alarm_;
   const ProcessHost* upgraded_last_ = nullptr;
 };

@@ -43,6 +43,7 @@ ProcessHost::ProcessHost(Programs& programs, uint32_t number)
   program_.on_setup_complete([this] { life_.has_said_ready = has_been_up_ = true; });
   program_.on_step(
       [this](StepType type, std::string_view text) { return on_program_step(type, text); });
+  program_.on_delay([this](const auto&... delay) { on_delay(delay...); });
   program_.on_crash([this](const Crash& crash) {
     return failures_.take(crash, has_met_disk_error() || has_damaged_disk_);
   });
@@ -300,10 +301,10 @@ void ProcessHost::judge_exit() {
   if (age < programs_.setup.starts_within) {
     clause = start_count() == 1 ? "a server does not start" : "a server does not start again";
   }
-  programs_.oracles.violate(
-      Oracle::kProcess, with_symptom(clause, program_.symptom()),
-      fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
-                  start_count() == 1 ? "start" : "restart", program_.last_words()));
+  program_.blame(with_symptom(clause, program_.symptom()),
+                 fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
+                             start_count() == 1 ? "start" : "restart", program_.last_words()),
+                 programs_.now(), programs_.now() - std::min(age, ms(100)));
 }
 
 // ---- Faults, and the operator
@@ -352,6 +353,7 @@ std::string ProcessHost::damage(const Fault& fault) {
 bool ProcessHost::begin_fault(const Fault& fault) {
   if (fault.kind() == UPGRADE) return can_upgrade();
   if (fault.kind() == NEW_DISK) return begin_replacement();
+  if (fault.kind() == DELAY_THREADS) return begin_delays(fault);
   if (!has_node()) return false;
   run_soon();
   switch (fault.kind()) {
@@ -383,6 +385,7 @@ bool ProcessHost::begin_fault(const Fault& fault) {
 }
 
 void ProcessHost::end_fault(const Fault& fault) {
+  if (fault.kind() == DELAY_THREADS) end_delays(fault);
   if (fault.kind() != STALL_THREADS) return;
   program_.machine().release_threads();
   run_soon();

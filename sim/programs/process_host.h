@@ -4,6 +4,7 @@
 #pragma once
 
 #include <list>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -24,6 +25,7 @@ class ProcessHost final : public Host {
   // See Cluster::begin_fault().
   bool begin_fault(const Fault& fault);
   void end_fault(const Fault& fault);
+  uint64_t delay_count(const Fault& fault) const;
   // Stops the program, so that it starts again with the command in `upgrade`. Also calls check().
   // REQUIRES: can_upgrade()
   void upgrade();
@@ -104,6 +106,16 @@ class ProcessHost final : public Host {
     kJoining,   // the program runs, and has not passed its probe
   };
 
+  struct DelayFault {
+    int64_t from_ms = 0;
+    uint64_t count = 0;
+  };
+
+  // ---- process_delays.cpp
+  bool begin_delays(const Fault& fault);
+  void end_delays(const Fault& fault);
+  void on_delay(const DelayOrder& order, int64_t begin_ms, int tid);
+
   // ---- process_members.cpp
   bool begin_replacement();
   void resume_replacement();
@@ -152,6 +164,7 @@ class ProcessHost final : public Host {
   VirtualTime waits_at_ = VirtualTime::min();  // for a fault at a step
   VirtualTime spared_until_{};                 // see NodeStep::is_spared
   std::set<std::string> error_steps_;
+  std::map<int64_t, DelayFault> delay_faults_;  // by their ids
   Program program_;
   FailureWatch failures_{programs_, program_};
   // These end with the program's processes.

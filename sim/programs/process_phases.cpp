@@ -37,6 +37,7 @@ void ProcessCluster::on_event(const Event& event) {
 }
 
 void ProcessCluster::after_event() {
+  write_cores_if_due();
   while (is_complete()) {
     is_over_ = phase_ == Phase::kLastWork;
     if (is_over_) return;

@@ -26,6 +26,7 @@ namespace {
 // draw_plan() numbers its faults from 1, and never gets this far.
 constexpr uint64_t kUpgradeFaultId = 2'000'000;
 constexpr uint64_t kFirstStartFaultId = 3'000'000;
+constexpr uint64_t kDelayFaultId = 4'000'000;
 
 bool is_made_by_its_faults(const Scenario& scenario) {
   return !scenario.fault().empty() && scenario.group() != SNAPSHOT &&
@@ -91,7 +92,8 @@ bool draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& par
     if (!has(kind)) continue;
     // A file lists damage and actions on purpose, and they must not drown among the other kinds.
     const int64_t factor = traits_of(kind).damages_disk || kind == ACTION ? 4 : 1;
-    set_weight(faults, kind, factor * drawer.one_of("own." + fault_name(kind), {0, 0, 1, 4}));
+    if (kind != DELAY_THREADS)  // which a theme switches on
+      set_weight(faults, kind, factor * drawer.one_of("own." + fault_name(kind), {0, 0, 1, 4}));
     all.push_back(kind);
     if (traits_of(kind).always_takes_effect) sure.push_back(kind);
   }
@@ -149,6 +151,16 @@ void add_first_start_faults(const Subject& subject, uint64_t seed, const Params&
       false);
   add(std::min<int64_t>(params.faults().rare_paths(), 3),
       {KILL, KILL, KILL, CRASH, SYNC_FAILS, DISK_FULL}, true);
+}
+
+// One fault lasts as long as all others, on all nodes.
+void add_delays(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
+  const int64_t at_ms = params.faults().calm_start_ms();
+  if (at_ms >= params.duration_ms()) return;
+  Fault& fault = plan.emplace_back(draw_fault(seed, params, {.kinds = {DELAY_THREADS}},
+                                              kDelayFaultId, at_ms, params.duration_ms()));
+  fault.set_id(std::ssize(plan));
+  fault.clear_duration_ms();
 }
 
 class ProgramPlanner final : public Planner {
@@ -228,6 +240,7 @@ class ProgramPlanner final : public Planner {
     if (params.faults().interval_ms() == 0) return {};
     PlanStyle style = style_of(subject, params);
     const bool upgrades = std::erase(style.kinds, UPGRADE) > 0;
+    const bool delays = std::erase(style.kinds, DELAY_THREADS) > 0;
     style.add_details = [&](const FaultDrawer& drawer, uint64_t fault_id, Fault& fault) {
       add_details(seed, drawer, fault_id, fault);
     };
@@ -240,6 +253,7 @@ class ProgramPlanner final : public Planner {
     if (plan.empty()) plan = draw_themed_plan(seed, params, style, can_hit_first_start(params));
     if (upgrades) add_upgrade(seed, params, plan);
     if (setup_->shows_readiness()) add_first_start_faults(subject, seed, params, plan);
+    if (delays) add_delays(seed, params, plan);
     return plan;
   }
 
@@ -267,8 +281,15 @@ class ProgramPlanner final : public Planner {
     if (fault.kind() == BIT_ROT && fault.has_aim()) {
       return {"has aim, which needs the files of Tally", "aim"};
     }
+    if (fault.kind() == DELAY_THREADS && (fault.has_file() || fault.has_ordinal())) {
+      constexpr int64_t kAddressEnd = (int64_t{1} << 47) - 4096;
+      if (fault.file().empty() || fault.file().find('/') != std::string::npos)
+        return {"needs the name of a program or library in `file`, without its folder", "file"};
+      if (!fault.has_place() || fault.place() >= kAddressEnd)
+        return {"needs an address in that file as its `place`", "place"};
+    }
     if (!fault.trigger().first_start()) return {};
-    if (fault.kind() == UPGRADE || fault.kind() == NEW_DISK)
+    if (fault.kind() == UPGRADE || fault.kind() == DELAY_THREADS || fault.kind() == NEW_DISK)
       return {"cannot have first_start", "trigger.first_start"};
     const Trigger& trigger = fault.trigger();
     if (!trigger.has_at_ms() && !(trigger.when().has_step() && trigger.has_deadline_ms())) {

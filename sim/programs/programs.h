@@ -28,8 +28,12 @@ namespace tally::sim {
 class FaultRunner;
 class Program;
 
+// A story has the stacks of its delays if there are only so many.
+inline constexpr size_t kShownDelaysMax = 3;
+
 struct Programs {
   const ClusterSetup& setup;
+  const RunSpec& spec;
   const HostEnv env;
   const Tracing tracing;
   const FaultRunner& faults;
@@ -46,10 +50,16 @@ struct Programs {
   CallHistory history = {};  // of driven clients, in the order in which they were sent
   Properties properties = {};
   bool has_seen_sdk = false;
-  bool is_setup_complete = false;  // as a program has said through Antithesis's SDK
-  bool reads_half_lines = false;   // which the end of the run has cut short
+  bool is_setup_complete = false;            // as a program has said through Antithesis's SDK
+  bool reads_half_lines = false;             // which the end of the run has cut short
+  std::map<std::string, Scene> scenes = {};  // by the clause of a violation
+  std::vector<CoreFile> cores = {};
+  std::vector<Fault> delays = {};  // see RunRecord
+  std::vector<Stack> delayed_stacks = {};
 
   VirtualTime now() const { return env.queue.now(); }
+  int64_t plan_ms() const { return (now() - test_begin) / ms(1); }
+  bool takes_stacks() const { return spec.takes_stacks || spec.explain; }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // `number` is that of the machine.
   Who who(uint32_t number) const;
@@ -99,6 +109,10 @@ class Program {
   std::string last_complaint() const { return log_.last_complaint(end_began_at()); }
   // What tells this exit from others, in words that other runs share.
   std::string symptom() const;
+  // Reports a violation of Oracle::kProcess at the first crash since `since`, or else at `at`.
+  void blame(std::string clause, std::string message, VirtualTime at,
+             VirtualTime since = VirtualTime::max()) const;
+  void write_core(int tid, int signal) const;
   const ProgramLog& log() const { return log_; }
   const Recorder& recorder() const { return recorder_; }
   // `listener` is called when a process says through Antithesis's SDK that its set-up is complete.
@@ -111,10 +125,15 @@ class Program {
   void on_step(std::function<bool(StepType, std::string_view)> listener) {
     step_listener_ = std::move(listener);
   }
+  // See MachineOptions::on_delay.
+  void on_delay(decltype(MachineOptions::on_delay) listener) {
+    delay_listener_ = std::move(listener);
+  }
 
  private:
   MachineOptions options(SimDisk* disk);
   void on_line(int descriptor, std::string_view line);
+  void on_death(const Death& death);
   VirtualTime end_began_at() const;
 
   Programs& programs_;
@@ -124,6 +143,8 @@ class Program {
   std::function<void()> setup_listener_;
   std::function<bool(const Crash&)> crash_listener_;
   std::function<bool(StepType, std::string_view)> step_listener_;
+  decltype(MachineOptions::on_delay) delay_listener_;
+  std::vector<Scene> crashes_;
   ProgramLog log_;
   ProgramLog coloured_log_;  // the same lines with their colour codes
   Recorder recorder_{programs_, number_};

@@ -70,6 +70,20 @@ void add_load(const Subject& subject, const ParamDrawer& drawer, Params& params)
   }
 }
 
+// A race needs a second request for the same key while the first is delayed.
+void aim_at_races(const Subject& subject, const ParamDrawer& drawer, Params& params) {
+  Params::Faults& faults = *params.mutable_faults();
+  const bool has_theme = faults.rare_paths() > 0 || has_heavy_load(params);
+  if (!can_be_drawn(subject, params, DELAY_THREADS) || !drawer.chance("races", has_theme ? 15 : 55))
+    return;
+  faults.set_delay_threads(1);
+  if (has_theme) return;
+  faults.set_interval_ms(faults.interval_ms() * drawer.one_of("races.calm", {1, 4}));
+  Params::Workload& workload = *params.mutable_workload();
+  workload.set_names(std::max<int64_t>(1, workload.names() / 2));
+  workload.set_think_us_max(workload.think_us_max() / 2);
+}
+
 // A harsh disk shows only in a power loss.
 void make_disk_harsh(const Subject& subject, Params& params) {
   for (const FaultKind kind : {CRASH, CRASH_ALL, CRASH_POINT}) {
@@ -101,6 +115,7 @@ void draw_themes(const Subject& subject, const ClusterSetup& setup, const ParamD
   const bool has_load = !setup.has_free_clients && drawer.chance("load", 5);
   if (drawer.chance("steps", has_load ? 80 : 50)) aim_at_steps(subject, drawer, params);
   if (has_load) add_load(subject, drawer, params);
+  aim_at_races(subject, drawer, params);
   // A replacement takes several elections, and many servers refuse it while they are in trouble.
   if (params.faults().new_disk() > 0) {
     lengthen_to(16 * params.raft().election_timeout_ms(), params);

@@ -1,5 +1,5 @@
-// Some seeds of a cluster file have a theme: faults at steps, heavy load, or a harsh disk. A theme
-// only sets parameters, so `--set` can give it to any seed, or take it away.
+// Some seeds of a cluster file have a theme: faults at steps, heavy load, races, or a harsh disk. A
+// theme only sets parameters, so `--set` can give it to any seed, or take it away.
 #pragma once
 
 #include <cstdint>

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/plan/plan.h"
+#include "sim/programs/shrink_delays.h"
 #include "sim/programs/shrink_suspects.h"
 #include "sim/replay/shrink_cuts.h"
 #include "sim/replay/shrink_times.h"
@@ -148,6 +149,7 @@ class ProgramSteps {
   void run() {
     shrinker_.prepare = [](RunSpec& spec) { spec.record = true; };
     list_what_happened();
+    single_out_delays(shrinker_);
     try_suspects();
     reduce_faults();
     share_boot();

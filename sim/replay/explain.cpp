@@ -544,6 +544,8 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
   for (const NoiseEvent& noise : spec.noise) text += "noise: " + noise_text(noise) + "\n";
   for (const TraceLine& line : outline.lines) text += line_text(line);
   text += port_requests_text(result, story);
+  if (result.scene && !result.scene->stacks.empty())
+    text += "\n" + stacks_text(result.scene->stacks, line_count_max == 0);
   text += fmt::format("\noracle:    {}\nrule:      {}\nviolation: {}\ndetails:   {}\n",
                       name_of(violation.oracle), description_of(violation.oracle).rule,
                       violation.clause, violation.message);

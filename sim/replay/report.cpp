@@ -47,6 +47,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <sstream>
 #include <vector>
 
 #include "core/text.h"
@@ -439,6 +440,12 @@ std::string report_html(const RunSpec& spec, const RunResult& result, const Stor
   page += page_file("report.html");
   if (result.violation && result.violation->oracle == Oracle::kIsolation)
     page.insert(page.rfind("</header>"), cycle_html(result.cycle));
+  if (result.scene && !result.scene->stacks.empty()) {
+    std::string html = R"(<details class="stacks"><summary>Stacks</summary><pre>)";
+    std::istringstream lines(stacks_text(result.scene->stacks, /*is_whole=*/true));
+    for (std::string line; std::getline(lines, line);) html += escaped(line) + "\n";
+    page.insert(page.rfind("</header>"), html + "</pre></details>");
+  }
   append_data("run", Report(spec, result, story).json(title, replay), page);
   std::vector<std::string_view> scripts = {
       "report_run.js", "report_view.js",     "report_draw.js",    "report_details.js",

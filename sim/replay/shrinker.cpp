@@ -115,7 +115,7 @@ void Shrinker::learn(std::span<const Candidate> candidates) {
     kept.checkpoints = std::vector<uint64_t>();
     kept.marks = std::vector<uint16_t>();
     kept.inputs.clear();
-    kept.work.steps.clear();
+    kept.work = {};
   }
 }
 

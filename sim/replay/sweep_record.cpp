@@ -70,6 +70,8 @@ void add_work_in(const dom::element& summary, Work& work) {
         attempts.*kAttemptFields[i] += number_in(row, table.columns[i]);
     }
   }
+  if (dom::element all; summary["work"].get(all) == simdjson::SUCCESS)
+    add_counts(all, "places", work.places);
   dom::object steps;
   if (summary["work"]["steps"].get(steps) != simdjson::SUCCESS) return;
   for (const auto& [name, row] : steps) {

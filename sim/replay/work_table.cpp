@@ -22,6 +22,7 @@ void add_work(const Work& work, Work& sum) {
     total.count += row.count;
     for (const auto& [kind, count] : row.faults) total.faults[kind] += count;
   }
+  for (const auto& [place, count] : work.places) sum.places[place] += count;
 }
 
 std::vector<std::string> neglected_requests(const Work& work) {
@@ -60,6 +61,13 @@ std::string work_text(const Work& work) {
                       with_commas(one.unfinished)});
     }
     text += aligned_table(rows);
+  }
+  if (!work.places.empty()) {
+    const auto is_tried = [](const auto& place) { return place.second > 0; };
+    text += fmt::format(
+        "threads were seen at {} with a lock or an atomic instruction, and delayed at {}\n",
+        counted(work.places.size(), "place"),
+        with_commas(std::ranges::count_if(work.places, is_tried)));
   }
   std::string idle;
   for (const auto& [kind, one] : work.faults) {
@@ -117,7 +125,7 @@ Json work_json(const Work& work) {
   Json steps = Json::object();
   for (const auto& [name, row] : work.steps)
     steps.add(name, Json::object({{"taken", row.count}, {"faults", Json::object_of(row.faults)}}));
-  return all.add("steps", steps);
+  return all.add("steps", steps).add("places", Json::object_of(work.places));
 }
 
 }  // namespace tally::sim

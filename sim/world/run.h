@@ -21,6 +21,7 @@
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
 #include "sim/world/program_record.h"
+#include "sim/world/scene.h"
 #include "sim/world/sim_disk.h"
 #include "sim/world/work.h"
 
@@ -76,6 +77,11 @@ struct RunSpec {
   TraceReader trace = nullptr;
   // If true, the trace also has the system calls of programs.
   bool traces_calls = false;
+  // With this or `explain`, RunResult::scene also has the stacks of hangs and delays.
+  bool takes_stacks = false;
+  // If this is not empty, core files go into this folder: at each crash, and at `cores_at`.
+  std::string cores;
+  std::optional<VirtualTime> cores_at;
   // If this is not null, the run regularly writes a hash of all its events so far to this file.
   // Comparing the files of two runs shows where the runs begin to differ.
   std::FILE* trail = nullptr;
@@ -150,6 +156,8 @@ struct RunResult {
   std::vector<ProgramRecord> programs;
   std::vector<RequestRecord> requests;
   Work work;
+  std::optional<Scene> scene;  // if the programs have failed; a child sends only its time
+  std::vector<CoreFile> cores;
   // The assertions of these programs.
   std::vector<Property> properties;
   // The history of their clients as `check` reads it. Empty if `history` serves instead.

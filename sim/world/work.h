@@ -32,6 +32,8 @@ struct Work {
   AttemptsByName actions;   // succeeded, failed, interrupted
   AttemptsByName faults;    // that began: with an effect, without
   StepTable steps;
+  // The places at which threads were seen to synchronise, and how often one was delayed there.
+  std::map<std::string, uint64_t> places;
 };
 
 }  // namespace tally::sim

@@ -47,6 +47,7 @@ class World {
   // REQUIRES: last_common_stage(spec(), spec) is at least the stage at which the run is paused.
   void switch_to(const RunSpec& spec);
   const RunSpec& spec() const { return spec_; }
+  VirtualTime now() const { return queue_.now(); }
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
   // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }

@@ -33,6 +33,18 @@ tally_require(TALLY_LIBEVENT libevent libevent-dev)
 find_library(TALLY_HTTP_PARSER http_parser)
 tally_require(TALLY_HTTP_PARSER http-parser libhttp-parser-dev)
 
+# Unchanged servers run only on x86-64 Linux. A project that includes Tally may do without them.
+if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  find_library(TALLY_LIBDW dw)
+  find_library(TALLY_LIBELF elf)
+  find_library(TALLY_ZYDIS Zydis)
+  if(PROJECT_IS_TOP_LEVEL)
+    tally_require(TALLY_LIBDW libdw libdw-dev)
+    tally_require(TALLY_LIBELF libelf libelf-dev)
+    tally_require(TALLY_ZYDIS "Zydis 4" libzydis-dev)
+  endif()
+endif()
+
 option(TALLY_TESTS "Build the test suite" ON)
 if(TALLY_TESTS AND PROJECT_IS_TOP_LEVEL)
   find_package(GTest QUIET)

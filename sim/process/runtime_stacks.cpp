@@ -1,0 +1,85 @@
+// The threads of Go and Java say little about their programs. But both print their own stacks at
+// SIGQUIT, which a copy of the machine gets.
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <sstream>
+
+#include "sim/process/elf/go_table.h"
+#include "sim/process/kernel.h"
+
+namespace tally::sim::os {
+namespace {
+
+std::string output_after_sigquit(Kernel& kernel, Process& process) {
+  const RealFd output = RealFd::in_memory();
+  std::string problem;
+  const int child = fork_with_machines(problem);
+  if (child < 0) return {};
+  if (child > 0) {
+    waitpid(child, nullptr, 0);
+    return output.read(0, static_cast<uint64_t>(lseek(output.get(), 0, SEEK_END)));
+  }
+  MachineOptions& options = kernel.options;
+  options.on_remark = options.on_call = nullptr;
+  options.on_step = nullptr;
+  options.on_crash = nullptr;
+  options.on_death = nullptr;
+  options.on_line = [&](int, std::string_view line) {
+    dprintf(output.get(), "%.*s\n", static_cast<int>(line.size()), line.data());
+  };
+  queue_signal(kernel, process, nullptr, signal_info(SIGQUIT, SI_USER, 1));
+  try {
+    for (const int64_t end_ns = kernel.now_ns() + kSecondNs; kernel.now_ns() < end_ns;) {
+      const int64_t next_ns = kernel.run(end_ns);
+      kernel.clock->monotonic_ns = std::clamp(next_ns, kernel.now_ns() + 1000, kForeverNs);
+    }
+  } catch (const Breakdown&) {
+    // What it has printed will do.
+  }
+  _exit(0);
+}
+
+std::string text_between(const std::string& text, size_t before, const char* ends) {
+  return text.substr(before + 1, text.find_first_of(ends, before + 1) - before - 1);
+}
+
+std::vector<Stack> printed_stacks(const std::string& output) {
+  std::vector<Stack> all;
+  std::istringstream lines(output);
+  for (std::string line, last; std::getline(lines, line); last = line) {
+    if (line.starts_with("goroutine ") && line.ends_with("]:")) {
+      all.push_back(
+          {"goroutine " + text_between(line, 9, " "), text_between(line, line.find('['), ",]")});
+    } else if (line.starts_with("   java.lang.Thread.State: ") && last.starts_with('"')) {
+      all.push_back(
+          {"Java's thread " + text_between(last, 0, "\""), line.substr(line.find(':') + 2)});
+    } else if (all.empty() || !line.starts_with('\t')) {
+      continue;
+    } else if (line.starts_with("\tat ")) {
+      const std::string where = text_between(line, line.find('('), ")");
+      all.back().frames.push_back({.function = text_between(line, 3, "("),
+                                   .line = where.substr(where.find('/') + 1),
+                                   .is_library = where.starts_with("java.")});
+    } else if (line.find(".go:") != line.npos && last.ends_with(')') &&
+               !last.starts_with("runtime.")) {
+      all.back().frames.push_back({.function = last.substr(0, last.rfind('(')),
+                                   .line = text_between(line, line.find_last_of("/\t"), " "),
+                                   .is_library = is_of_go_itself(last)});
+    }
+  }
+  std::erase_if(all, [](const Stack& one) { return one.frames.empty(); });
+  return all;
+}
+
+}  // namespace
+
+std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread) {
+  const auto prints_stacks = [](const Module& one) {
+    return one.binary->go() != nullptr || one.binary->name() == "libjvm.so";
+  };
+  if (std::ranges::none_of(modules_of(kernel, *thread.task), prints_stacks)) return {};
+  return printed_stacks(output_after_sigquit(kernel, *thread.process));
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,281 @@
+#include "sim/process/thread_delays.h"
+
+#include <set>
+
+#include "sim/process/elf/binary.h"
+#include "sim/process/kernel.h"
+
+namespace tally::sim::os {
+namespace {
+
+constexpr const char* kGeneratedFile = "[generated]";
+
+bool can_race(const Thread& thread) {
+  const Process& process = *thread.process;
+  return process.command == 0 && (process.code->has_threads || process.has_shared_memory);
+}
+
+// One for each memory.
+std::vector<const Tracee*> racing_tasks(const Kernel& kernel) {
+  std::vector<const Tracee*> tasks;
+  std::set<uint64_t> memories;
+  for (const auto& thread : kernel.threads) {
+    if (thread->task && can_race(*thread) && memories.insert(thread->process->memory_id).second)
+      tasks.push_back(thread->task.get());
+  }
+  return tasks;
+}
+
+}  // namespace
+
+// ---- Orders
+
+bool ThreadDelays::begin(const DelayOrder& order) {
+  if (!order.place.file.empty()) {
+    aims_.push_back({order, now_ms_ + 1});
+    ++aim_version_;
+    return true;
+  }
+  if (search_) return false;
+  search_ = order;
+  ++search_version_;
+  return true;
+}
+
+bool ThreadDelays::end(int64_t id) {
+  if (search_ && search_->id == id) {
+    search_.reset();
+    scouts_.clear();
+  }
+  bool has_released = false;
+  for (const Hold& hold : holds_) {
+    Thread* thread = kernel_.find_thread(hold.tid);
+    if (hold.order.id != id || thread == nullptr || thread->parked_until_ns != hold.until_ns)
+      continue;
+    thread->parked_until_ns = 0;
+    has_released = true;
+  }
+  std::erase_if(holds_, [&](const Hold& one) { return one.order.id == id; });
+  std::erase_if(aims_, [&](const Aim& one) { return one.order.id == id; });
+  return has_released;
+}
+
+int64_t ThreadDelays::held_until_ns() const {
+  int64_t until_ns = 0;
+  for (const Hold& hold : holds_) until_ns = std::max(until_ns, hold.until_ns);
+  return until_ns;
+}
+
+// ---- The search. Its numbers are policies.
+
+uint64_t ThreadDelays::random_below(uint64_t count) {
+  return scale(draw(search_->place.address, kernel_.options.number, ++draw_count_), count);
+}
+
+void ThreadDelays::set_time(int64_t ms) {
+  if (ms == now_ms_) return;
+  awake_from_ms_ = std::exchange(now_ms_, ms) + 1;
+  if (!search_) return;
+  if (ms >= scans_at_ms_) find_generated_sites();
+  if (ms >= scouts_at_ms_) send_scouts();
+  if (ms >= std::max(aims_at_ms_, rests_until_ms_)) aim_at_seen_site();
+}
+
+void ThreadDelays::aim(const CodePlace& place, uint64_t ordinal) {
+  const auto most_ms = static_cast<uint64_t>(search_->length_ms);
+  const auto length_ms = static_cast<int64_t>(most_ms - random_below(most_ms - most_ms / 4));
+  aims_.push_back({{search_->id, place, ordinal, length_ms}, awake_from_ms_});
+  ++aim_version_;
+}
+
+// All sites of a pool have their turn, however rare they are. An aim stays until it is hit.
+void ThreadDelays::aim_at_seen_site() {
+  constexpr Pool kShares[] = {kLikely,    kLikely,    kLikely,    kUnlikely,
+                              kGenerated, kGenerated, kGenerated, kGenerated};
+  constexpr uint64_t kOrdinalsMax[] = {1, 1, 2, 4, 8, 32};  // many callers can share a site
+  aims_at_ms_ = now_ms_ + 1 + search_->length_ms / 16;
+  for (int attempt = 0; attempt < 8; ++attempt) {
+    const Pool which = kShares[random_below(std::size(kShares))];
+    std::vector<CodePlace>& pool = pools_[which];
+    if (pool.empty()) pool.swap(used_[which]);
+    if (pool.empty()) continue;
+    std::swap(pool.back(), pool[random_below(pool.size())]);
+    const CodePlace& place = used_[which].emplace_back(std::move(pool.back()));
+    pool.pop_back();
+    if (is_aimed_at(place)) continue;
+    const auto has_register = [&](const Aim& one) {
+      return one.order.id == search_->id && one.order.place.file == kGeneratedFile;
+    };
+    if (which == kGenerated && std::ranges::count_if(aims_, has_register) > 1)
+      aims_.erase(std::ranges::find_if(aims_, has_register));
+    return aim(place, 1 + random_below(kOrdinalsMax[random_below(std::size(kOrdinalsMax))]));
+  }
+}
+
+void ThreadDelays::see(const Thread& thread, const Site& site) {
+  if (!seen_.try_emplace(site.place).second) return;
+  pools_[site.pool].push_back(site.place);
+  if (site.pool == kGenerated) {
+    const uint64_t address = site.place.address;
+    std::erase(scouts_, address);
+    const std::array code = {thread.task->peek(address).value_or(0),
+                             thread.task->peek(address + 8).value_or(0)};
+    see(thread, {{kGeneratedFile, address + atomic_update_length(bytes_of(code))}, kGenerated});
+  } else if (site.pool == kLikely && random_below(16) == 0) {
+    aim(site.place, 1);  // it may never come again
+  }
+}
+
+// Without functions to decode, any bytes count that look right. No thread reaches the false ones.
+void ThreadDelays::find_generated_sites() {
+  scans_at_ms_ = now_ms_ + 1000;
+  candidates_.clear();
+  for (const Tracee* task : racing_tasks(kernel_)) {
+    uint64_t last_end = 0;
+    for (const Mapping& mapping : task->mappings()) {
+      if (!mapping.name.empty() || mapping.permissions != "rwxp") continue;
+      // Linux merges neighbours or not, as it sees fit.
+      if (std::exchange(last_end, mapping.end) != mapping.begin) candidates_.emplace_back();
+      for (const uint64_t page : task->changed_pages(mapping)) {
+        const std::string code = task->read(page, kPageBytes);
+        for (size_t at = 0; (at = code.find('\xf0', at)) != code.npos; ++at) {
+          if (atomic_update_length(bytes_from(code, at)) > 0)
+            candidates_.back().push_back(page + at);
+        }
+      }
+    }
+  }
+  std::erase(candidates_, std::vector<uint64_t>());
+}
+
+void ThreadDelays::send_scouts() {
+  scouts_at_ms_ = now_ms_ + 1 + search_->length_ms / 8;
+  scouts_.clear();
+  for (size_t i = 0; i < kDebugRegisterCount && !candidates_.empty(); ++i) {
+    const std::vector<uint64_t>& some = candidates_[random_below(candidates_.size())];
+    const uint64_t address = some[random_below(some.size())];
+    if (!seen_.contains({kGeneratedFile, address})) scouts_.push_back(address);
+  }
+}
+
+// ---- Breakpoints
+
+void ThreadDelays::read_ahead() const {
+  if (!kernel_.options.on_delay) return;
+  for (const Tracee* task : racing_tasks(kernel_)) {
+    for (const Module& module : modules_of(kernel_, *task)) module.binary->sites();
+  }
+}
+
+void ThreadDelays::begin_turn(const Thread& thread) {
+  if ((!search_ && aims_.empty()) || !can_race(thread)) return;
+  Code& code = *thread.process->code;
+  const bool is_new = std::exchange(code.listed_version, search_version_) != search_version_;
+  if (std::exchange(code.planted_version, aim_version_) == aim_version_ && !is_new) return;
+  if (is_new) code.modules = modules_of(kernel_, *thread.task);
+  for (const Module& module : code.modules) {
+    const Binary& binary = *module.binary;
+    const auto plant = [&](uint64_t address) {
+      if (!is_new && code.breakpoints.has(module.bias + address)) return;
+      code.breakpoints.plant(*thread.task, module.bias + address,
+                             number_at<uint64_t>(binary.bytes_at(address), 0));
+    };
+    for (const Aim& one : aims_) {
+      const CodePlace& place = one.order.place;
+      if (place.file == binary.name() && binary.sites().contains(place.address))
+        plant(place.address);
+    }
+    if (!is_new || !search_) continue;
+    for (const auto& [address, is_likely] : binary.sites()) {
+      if (!seen_.contains({binary.name(), address})) plant(address);
+    }
+  }
+}
+
+std::vector<uint64_t> ThreadDelays::generated_sites(const Thread& thread) const {
+  std::vector<uint64_t> all;
+  if (!can_race(thread)) return all;
+  const auto add = [&](const CodePlace& place) {
+    if (place.file == kGeneratedFile) all.push_back(place.address);
+  };
+  for (const Hold& hold : holds_) add(hold.order.place);
+  for (const Aim& one : aims_) add(one.order.place);
+  all.insert(all.end(), scouts_.begin(), scouts_.end());
+  all.resize(std::min(all.size(), kDebugRegisterCount - kernel_.options.yield_points.size()));
+  return all;
+}
+
+std::optional<ThreadDelays::Site> ThreadDelays::site_at(const Thread& thread) const {
+  if ((!search_ && aims_.empty() && holds_.empty()) || !can_race(thread)) return std::nullopt;
+  const uint64_t address = thread.task->registers.rip;
+  const Code& code = *thread.process->code;
+  const Module* module = module_at(code.modules, address);
+  if (module == nullptr && std::ranges::count(generated_sites(thread), address) > 0)
+    return Site{{kGeneratedFile, address}, kGenerated};
+  if (module == nullptr || !code.breakpoints.has(address)) return std::nullopt;
+  const auto found = module->binary->sites().find(address - module->bias);
+  if (found == module->binary->sites().end()) return std::nullopt;
+  return Site{{module->binary->name(), found->first}, found->second ? kLikely : kUnlikely};
+}
+
+bool ThreadDelays::is_aimed_at(const CodePlace& place) const {
+  const auto is_there = [&](const auto& one) { return one.order.place == place; };
+  return std::ranges::any_of(aims_, is_there) || std::ranges::any_of(holds_, is_there);
+}
+
+bool ThreadDelays::wants(const Thread& thread) const {
+  const std::optional<Site> site = site_at(thread);
+  return site && is_aimed_at(site->place);
+}
+
+// ---- Delays
+
+bool ThreadDelays::holds(Thread& thread) {
+  const std::optional<Site> site = site_at(thread);
+  if (!site) return false;
+  for (auto hold = holds_.begin(); hold != holds_.end(); ++hold) {
+    if (hold->order.place != site->place || hold->pid != thread.process->pid) continue;
+    if (hold->stack != thread.task->registers.rsp) {
+      --hold->passes_left;
+    } else if (kernel_.now_ns() < hold->until_ns) {
+      hold->tid = thread.tid;
+      thread.parked_until_ns = hold->until_ns;
+      return true;
+    } else {
+      holds_.erase(hold);
+      return false;
+    }
+  }
+  std::erase_if(holds_, [&](const Hold& one) {
+    return one.passes_left <= 0 || kernel_.find_process(one.pid) == nullptr;
+  });
+  if (search_) see(thread, *site);
+  bool is_held = false;
+  for (Aim& one : aims_) {
+    if (one.order.place != site->place) continue;
+    if (one.passed_ms != now_ms_)
+      one = {one.order, std::max(one.quiet_from_ms, one.passed_ms + 1), now_ms_};
+    ++one.pass_count;
+    if (--one.order.ordinal == 0 && !is_held) is_held = delay(thread, one);
+  }
+  std::erase_if(aims_, [](const Aim& one) { return one.order.ordinal == 0; });
+  return is_held;
+}
+
+bool ThreadDelays::delay(Thread& thread, const Aim& aim) {
+  DelayOrder order = aim.order;
+  if (search_ && search_->id == order.id) {
+    if (now_ms_ < rests_until_ms_) return false;
+    rests_until_ms_ = now_ms_ + 2 * order.length_ms;
+  }
+  thread.parked_until_ns = kernel_.now_ns() + ms(order.length_ms).count();
+  holds_.push_back(
+      {order, thread.process->pid, thread.tid, thread.task->registers.rsp, thread.parked_until_ns});
+  ++seen_[order.place];
+  order.ordinal = aim.pass_count;
+  // From the middle, the order still hits if shrinking moves the passes a little.
+  kernel_.options.on_delay(order, (aim.quiet_from_ms + now_ms_) / 2, thread.tid);
+  return true;
+}
+
+}  // namespace tally::sim::os
