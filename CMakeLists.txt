@@ -97,7 +97,7 @@ set(cold_paths
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/members.cpp  # the simulator of another system links only this part of core/raft
-  core/raft/election.cpp sim/world/world.cpp  # tests link patched copies
+  core/raft/election.cpp sim/world/world.cpp net/posix/posix_disk.cpp  # tests link patched copies
   sim/checker/order_search.cpp tests/checker/handmade_test.cpp
 )
 

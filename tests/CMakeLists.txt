@@ -72,7 +72,7 @@ target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server
 # 1500 happens one nanosecond later, and `tallysim diverge` must find this event. The second has
 # changes that affect no run, so capsules must still replay with it.
 find_program(PATCH patch REQUIRED)
-function(tally_patched_sim name source patch)
+function(tally_patched program name source patch)
   cmake_path(GET source FILENAME file)
   set(patched ${CMAKE_CURRENT_BINARY_DIR}/patched/${name}/${file})
   add_custom_command(
@@ -82,19 +82,23 @@ function(tally_patched_sim name source patch)
             ${CMAKE_SOURCE_DIR}/${source} ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
     DEPENDS ${CMAKE_SOURCE_DIR}/${source} ${CMAKE_CURRENT_SOURCE_DIR}/${patch}
     VERBATIM)
-  add_executable(${name} $<TARGET_OBJECTS:tallysim> ${patched})
-  target_link_libraries(${name} PRIVATE tally_flags tally_simulator tally_sim_server
-    $<TARGET_NAME_IF_EXISTS:tally_programs>)
+  add_executable(${name} $<TARGET_OBJECTS:${program}> ${patched})
+  get_target_property(libraries ${program} LINK_LIBRARIES)
+  target_link_libraries(${name} PRIVATE ${libraries})
   tally_use_headers(${name} sim)
   tally_compile_cold(${patched})
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 endfunction()
-tally_patched_sim(tallysim_disturbed sim/world/world.cpp sim/one-byte.patch)
-tally_patched_sim(tallysim_unrelated sim/world/world.cpp sim/unrelated.patch)
+tally_patched(tallysim tallysim_disturbed sim/world/world.cpp sim/one-byte.patch)
+tally_patched(tallysim tallysim_unrelated sim/world/world.cpp sim/unrelated.patch)
 # A third one has the bug of docs/tutorial.md.
-tally_patched_sim(tallysim_tutorial core/raft/election.cpp bugs/no-log-check-in-vote.patch)
+tally_patched(tallysim tallysim_tutorial core/raft/election.cpp bugs/no-log-check-in-vote.patch)
 
 if(TARGET tally_process)
+  # tests/servers/races_test.py must find the race in this one.
+  if(NOT TALLY_SANITIZE)
+    tally_patched(tallyd tallyd_racy net/posix/posix_disk.cpp servers/early-unlock.patch)
+  endif()
   add_executable(run_simulated process/run_simulated.cpp)
   target_link_libraries(run_simulated PRIVATE tally_flags tally_process)
   target_compile_options(run_simulated PRIVATE -O0)

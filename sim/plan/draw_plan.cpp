@@ -63,12 +63,16 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       add_one_target();
       fault.set_place(drawer.between(fault_id, FaultAspect::kPlace, 0, 999'999));
       break;
-    case DELAY_THREADS:
+    case DELAY_THREADS: {
       for (int64_t node = 1; node <= params.nodes(); ++node) fault.add_target()->set_node(node);
       fault.set_place(drawer.between(fault_id, FaultAspect::kPlace, 0, 999'999));
-      fault.set_by_ms(1 + (params.raft().election_timeout_ms() >>
-                           drawer.between(fault_id, FaultAspect::kAmount, 2, 4)));
+      // The next request should arrive meanwhile, and no election begin.
+      const int64_t percent = drawer.between(fault_id, FaultAspect::kAmount, 30, 80);
+      const int64_t election_ms = params.raft().election_timeout_ms();
+      fault.set_by_ms(1 + std::clamp(params.workload().think_us_max() * percent / 100'000,
+                                     election_ms / 50, election_ms / 4));
       break;
+    }
     case SLOW_DISK:
       add_one_target();
       fault.set_factor(int64_t{1} << drawer.between(fault_id, FaultAspect::kAmount, 1, 8));

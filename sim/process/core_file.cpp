@@ -25,7 +25,7 @@ class CoreWriter {
     add_thread(thread_, signal);
     for (const auto& other : kernel_.threads) {
       if (other->task && other->process == thread_.process && other.get() != &thread_)
-        add_thread(*other, 0);
+        add_thread(*other, signal);
     }
     add_files(mappings);
     segments_.insert(segments_.begin(), {PT_NOTE, 0, append(notes_), 0, 0, notes_.size(), 0, 4});

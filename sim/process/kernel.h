@@ -321,8 +321,8 @@ int64_t next_yield_ns(Thread& thread);
 std::string thread_text(const Thread& thread);
 std::string state_text(const Thread& thread);
 Stack stack_of(const Kernel& kernel, const Thread& thread);
-// Those of the goroutines or Java threads of the thread's process.
-std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread);
+// Those of the goroutines or Java threads of the thread's process, or only its own in Java.
+std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wants_all);
 CoreFile write_core(const Kernel& kernel, const Thread& thread, int signal,
                     const std::string& folder);
 

@@ -257,15 +257,20 @@ const std::map<CodePlace, uint64_t>& Machine::delay_counts() const {
   return kernel_->delays.delay_counts();
 }
 
-Stack Machine::stack_of(int tid) const {
-  return os::stack_of(*kernel_, *kernel_->find_thread(tid));
+Stack Machine::stack_of(int tid, bool asks_java) const {
+  const os::Thread& thread = *kernel_->find_thread(tid);
+  Stack stack = os::stack_of(*kernel_, thread);
+  if (!asks_java) return stack;
+  for (Stack& told : os::runtime_stacks(*kernel_, thread, /*wants_all=*/false))
+    stack.frames = std::move(told.frames);
+  return stack;
 }
 
 std::vector<Stack> Machine::stacks() const {
   if (kernel_->stuck_stack) return {*kernel_->stuck_stack};
   std::vector<Stack> all;
   for (const int tid : process_threads()) {
-    for (Stack& one : os::runtime_stacks(*kernel_, *kernel_->find_thread(tid)))
+    for (Stack& one : os::runtime_stacks(*kernel_, *kernel_->find_thread(tid), /*wants_all=*/true))
       all.push_back(std::move(one));
   }
   for (const auto& thread : kernel_->threads) {

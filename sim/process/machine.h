@@ -240,7 +240,8 @@ class Machine {
   std::map<std::string, uint64_t> inputs() const;
 
   // None of these four changes a run.
-  Stack stack_of(int tid) const;
+  // With `asks_java`, which is slow, it shows the methods in which a JVM next stops that thread.
+  Stack stack_of(int tid, bool asks_java = false) const;
   // Of all threads, goroutines and commands. After a breakdown, that of the thread that was stuck.
   std::vector<Stack> stacks() const;
   // One thread of each process.

@@ -25,12 +25,15 @@ std::string output_after_sigquit(Kernel& kernel, Process& process) {
   options.on_step = nullptr;
   options.on_crash = nullptr;
   options.on_death = nullptr;
+  options.on_delay = [](const auto&...) {};
   options.on_line = [&](int, std::string_view line) {
     dprintf(output.get(), "%.*s\n", static_cast<int>(line.size()), line.data());
   };
   queue_signal(kernel, process, nullptr, signal_info(SIGQUIT, SI_USER, 1));
   try {
-    for (const int64_t end_ns = kernel.now_ns() + kSecondNs; kernel.now_ns() < end_ns;) {
+    for (const int64_t end_ns =
+             std::max(kernel.now_ns(), kernel.delays.held_until_ns()) + kSecondNs;
+         kernel.now_ns() < end_ns;) {
       const int64_t next_ns = kernel.run(end_ns);
       kernel.clock->monotonic_ns = std::clamp(next_ns, kernel.now_ns() + 1000, kForeverNs);
     }
@@ -41,10 +44,13 @@ std::string output_after_sigquit(Kernel& kernel, Process& process) {
 }
 
 std::string text_between(const std::string& text, size_t before, const char* ends) {
-  return text.substr(before + 1, text.find_first_of(ends, before + 1) - before - 1);
+  const std::string_view rest = bytes_from(text, before + 1);
+  return std::string(rest.substr(0, rest.find_first_of(ends)));
 }
 
-std::vector<Stack> printed_stacks(const std::string& output) {
+// If `tid` is not 0, it returns only that thread of Java.
+std::vector<Stack> printed_stacks(const std::string& output, int tid) {
+  bool is_wanted = tid == 0;
   std::vector<Stack> all;
   std::istringstream lines(output);
   for (std::string line, last; std::getline(lines, line); last = line) {
@@ -52,9 +58,11 @@ std::vector<Stack> printed_stacks(const std::string& output) {
       all.push_back(
           {"goroutine " + text_between(line, 9, " "), text_between(line, line.find('['), ",]")});
     } else if (line.starts_with("   java.lang.Thread.State: ") && last.starts_with('"')) {
+      const std::string id = text_between(last, last.rfind(" nid=") + 4, " ");
+      is_wanted = tid == 0 || std::strtol(id.c_str(), nullptr, 0) == tid;
       all.push_back(
           {"Java's thread " + text_between(last, 0, "\""), line.substr(line.find(':') + 2)});
-    } else if (all.empty() || !line.starts_with('\t')) {
+    } else if (!is_wanted || all.empty() || !line.starts_with('\t')) {
       continue;
     } else if (line.starts_with("\tat ")) {
       const std::string where = text_between(line, line.find('('), ")");
@@ -74,12 +82,12 @@ std::vector<Stack> printed_stacks(const std::string& output) {
 
 }  // namespace
 
-std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread) {
-  const auto prints_stacks = [](const Module& one) {
-    return one.binary->go() != nullptr || one.binary->name() == "libjvm.so";
+std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wants_all) {
+  const auto prints_stacks = [&](const Module& one) {
+    return (wants_all && one.binary->go() != nullptr) || one.binary->name() == "libjvm.so";
   };
   if (std::ranges::none_of(modules_of(kernel, *thread.task), prints_stacks)) return {};
-  return printed_stacks(output_after_sigquit(kernel, *thread.process));
+  return printed_stacks(output_after_sigquit(kernel, *thread.process), wants_all ? 0 : thread.tid);
 }
 
 }  // namespace tally::sim::os

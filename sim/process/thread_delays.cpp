@@ -1,7 +1,5 @@
 #include "sim/process/thread_delays.h"
 
-#include <set>
-
 #include "sim/process/elf/binary.h"
 #include "sim/process/kernel.h"
 
@@ -78,7 +76,7 @@ void ThreadDelays::set_time(int64_t ms) {
   if (!search_) return;
   if (ms >= scans_at_ms_) find_generated_sites();
   if (ms >= scouts_at_ms_) send_scouts();
-  if (ms >= std::max(aims_at_ms_, rests_until_ms_)) aim_at_seen_site();
+  if (ms >= std::max(aims_at_ms_, rests_until_ms_[kLikely])) aim_at_seen_site();
 }
 
 void ThreadDelays::aim(const CodePlace& place, uint64_t ordinal) {
@@ -90,15 +88,13 @@ void ThreadDelays::aim(const CodePlace& place, uint64_t ordinal) {
 
 // All sites of a pool have their turn, however rare they are. An aim stays until it is hit.
 void ThreadDelays::aim_at_seen_site() {
-  constexpr Pool kShares[] = {kLikely,    kLikely,    kLikely,    kUnlikely,
-                              kGenerated, kGenerated, kGenerated, kGenerated};
   constexpr uint64_t kOrdinalsMax[] = {1, 1, 2, 4, 8, 32};  // many callers can share a site
   aims_at_ms_ = now_ms_ + 1 + search_->length_ms / 16;
   for (int attempt = 0; attempt < 8; ++attempt) {
-    const Pool which = kShares[random_below(std::size(kShares))];
+    const auto which = static_cast<Pool>(random_below(pools_.size()));
     std::vector<CodePlace>& pool = pools_[which];
     if (pool.empty()) pool.swap(used_[which]);
-    if (pool.empty()) continue;
+    if (pool.empty() || now_ms_ < rests_until_ms_[which]) continue;
     std::swap(pool.back(), pool[random_below(pool.size())]);
     const CodePlace& place = used_[which].emplace_back(std::move(pool.back()));
     pool.pop_back();
@@ -106,8 +102,15 @@ void ThreadDelays::aim_at_seen_site() {
     const auto has_register = [&](const Aim& one) {
       return one.order.id == search_->id && one.order.place.file == kGeneratedFile;
     };
-    if (which == kGenerated && std::ranges::count_if(aims_, has_register) > 1)
-      aims_.erase(std::ranges::find_if(aims_, has_register));
+    std::erase_if(aims_, [&](const Aim& one) {
+      return has_register(one) &&
+             std::max(one.quiet_from_ms, one.passed_ms) < now_ms_ - search_->length_ms;
+    });
+    if (which == kGenerated && std::ranges::count_if(aims_, has_register) > 1) {
+      pool.push_back(place);
+      return used_[which].pop_back();
+    }
+    if (depths_.contains(place)) return aim(place, 1 + random_below(48));
     return aim(place, 1 + random_below(kOrdinalsMax[random_below(std::size(kOrdinalsMax))]));
   }
 }
@@ -256,18 +259,35 @@ bool ThreadDelays::holds(Thread& thread) {
     if (one.passed_ms != now_ms_)
       one = {one.order, std::max(one.quiet_from_ms, one.passed_ms + 1), now_ms_};
     ++one.pass_count;
-    if (--one.order.ordinal == 0 && !is_held) is_held = delay(thread, one);
+    if (is_due(thread, *site, one) && !std::exchange(is_held, true)) delay(thread, one);
   }
   std::erase_if(aims_, [](const Aim& one) { return one.order.ordinal == 0; });
   return is_held;
 }
 
-bool ThreadDelays::delay(Thread& thread, const Aim& aim) {
-  DelayOrder order = aim.order;
-  if (search_ && search_->id == order.id) {
-    if (now_ms_ < rests_until_ms_) return false;
-    rests_until_ms_ = now_ms_ + 2 * order.length_ms;
+// At a site that it has tried, a search prefers a new caller, and soon comes back for more.
+bool ThreadDelays::is_due(const Thread& thread, const Site& site, Aim& aim) {
+  uint64_t& left = aim.order.ordinal;
+  if (!search_ || search_->id != aim.order.id) return --left == 0;
+  if (now_ms_ < rests_until_ms_[site.pool]) {
+    if (random_below(64) == 0) left = 0;  // each pass costs a step
+    return false;
   }
+  const uint64_t depth = thread.task->registers.rsp % kPageBytes;
+  const auto tried = depths_.find(site.place);
+  const bool is_new = tried != depths_.end() && !tried->second.contains(depth);
+  left = is_new && random_below(2) == 0 ? 0 : left - 1;
+  if (left > 0) return false;
+  if (is_new) pools_[site.pool].push_back(site.place);
+  depths_[site.place].insert(depth);
+  for (int64_t& until_ms : rests_until_ms_)
+    until_ms = std::max(until_ms, now_ms_ + 2 * aim.order.length_ms);
+  if (site.pool == kUnlikely) rests_until_ms_[kUnlikely] += 10 * search_->length_ms;
+  return true;
+}
+
+void ThreadDelays::delay(Thread& thread, const Aim& aim) {
+  DelayOrder order = aim.order;
   thread.parked_until_ns = kernel_.now_ns() + ms(order.length_ms).count();
   holds_.push_back(
       {order, thread.process->pid, thread.tid, thread.task->registers.rsp, thread.parked_until_ns});
@@ -275,7 +295,6 @@ bool ThreadDelays::delay(Thread& thread, const Aim& aim) {
   order.ordinal = aim.pass_count;
   // From the middle, the order still hits if shrinking moves the passes a little.
   kernel_.options.on_delay(order, (aim.quiet_from_ms + now_ms_) / 2, thread.tid);
-  return true;
 }
 
 }  // namespace tally::sim::os

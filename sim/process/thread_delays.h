@@ -8,6 +8,7 @@
 #include <array>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -70,7 +71,8 @@ class ThreadDelays {
   void aim_at_seen_site();
   void find_generated_sites();
   void send_scouts();
-  bool delay(Thread& thread, const Aim& aim);
+  bool is_due(const Thread& thread, const Site& site, Aim& aim);
+  void delay(Thread& thread, const Aim& aim);
 
   Kernel& kernel_;
   int64_t now_ms_ = -1;
@@ -83,10 +85,12 @@ class ThreadDelays {
   std::optional<DelayOrder> search_;
   uint64_t draw_count_ = 0;
   int64_t aims_at_ms_ = 0;
-  int64_t rests_until_ms_ = 0;
+  std::array<int64_t, 3> rests_until_ms_{};  // by pool
   std::map<CodePlace, uint64_t> seen_;
   std::array<std::vector<CodePlace>, 3> pools_;  // the seen sites that have not had their turn
   std::array<std::vector<CodePlace>, 3> used_;
+  // The depths of the stacks with which threads were delayed. They tell a site's callers apart.
+  std::map<CodePlace, std::set<uint64_t>> depths_;
   int64_t scans_at_ms_ = 0;
   int64_t scouts_at_ms_ = 0;
   std::vector<std::vector<uint64_t>> candidates_;  // in generated code, by mapping

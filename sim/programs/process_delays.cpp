@@ -42,12 +42,15 @@ void ProcessHost::on_delay(const DelayOrder& order, int64_t begin_ms, int tid) {
   const bool may_be_shown =
       programs_.takes_stacks() && programs_.delayed_stacks.size() <= kShownDelaysMax;
   if (programs_.narrator == nullptr && !may_be_shown) return;
-  Stack& stack = programs_.delayed_stacks.emplace_back(program_.machine().stack_of(tid));
+  Stack& stack = programs_.delayed_stacks.emplace_back(
+      program_.machine().stack_of(tid, /*asks_java=*/may_be_shown));
   stack.machine = to_string(programs_.who(number()));
   stack.state =
       fmt::format("delayed at {} ms", ms_text(programs_.now().time_since_epoch().count()));
-  programs_.say(number(), fmt::format("{} stands still for {} ms in {}, while the others go on",
-                                      stack.thread, order.length_ms, to_string(own_frame(stack))));
+  programs_.say(number(),
+                fmt::format("{} stands still for {} ms in {}, while the others go on", stack.thread,
+                            order.length_ms, to_string(own_frame(stack))),
+                TraceLine::kDelay);
 }
 
 }  // namespace tally::sim

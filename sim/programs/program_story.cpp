@@ -42,6 +42,7 @@ size_t begin_of_ending(const std::vector<TraceLine>& lines) {
 std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
                                    const std::function<bool(const TraceLine&)>& is_involved) {
   constexpr int kRequestLinesMax = 16;
+  constexpr int kDelayLinesMax = 4;
   constexpr int kAlikeMax = 2;
   const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
   const size_t ending =
@@ -50,6 +51,7 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
   std::set<std::string> calm_shapes;
   std::map<std::pair<Who, std::string>, int> counts;  // since the last fault
   std::vector<Interest> interests;
+  auto delays_left = std::ranges::count(lines, TraceLine::kDelay, &TraceLine::kind);
   for (const TraceLine& line : lines) {
     if (line.is_fault()) {
       is_calm = false;
@@ -61,6 +63,8 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
     Interest& interest = interests.emplace_back(Interest::kNone);
     if (line.is_fault() || line.who.kind == Who::kPhase || is_involved(line) || is_last) {
       interest = Interest::kEssential;
+    } else if (line.kind == TraceLine::kDelay) {
+      if (--delays_left < kDelayLinesMax) interest = Interest::kEssential;
     } else if (is_request_line(line)) {
       if (has_few_requests) interest = Interest::kEssential;
     } else if (!line.is_log()) {

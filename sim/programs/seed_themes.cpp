@@ -80,8 +80,9 @@ void aim_at_races(const Subject& subject, const ParamDrawer& drawer, Params& par
   if (has_theme) return;
   faults.set_interval_ms(faults.interval_ms() * drawer.one_of("races.calm", {1, 4}));
   Params::Workload& workload = *params.mutable_workload();
-  workload.set_names(std::max<int64_t>(1, workload.names() / 2));
-  workload.set_think_us_max(workload.think_us_max() / 2);
+  workload.set_names(drawer.one_of("races.names", {1, 1, 2}));
+  workload.set_think_us_max(params.raft().election_timeout_ms() *
+                            drawer.one_of("races.think", {50, 100}));
 }
 
 // A harsh disk shows only in a power loss.

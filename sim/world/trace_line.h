@@ -54,6 +54,7 @@ struct TraceLine {
     kPortRequest,    // a client sends a request to the port for Redis or HTTP
     kConnectionEnd,  // a client loses a connection
     kFileLoss,       // see ProgramRecord::Loss
+    kDelay,          // a thread is delayed
     kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
   };

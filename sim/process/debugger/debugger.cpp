@@ -1,6 +1,7 @@
 #include "sim/process/debugger/debugger.h"
 
 #include <sys/mman.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -48,6 +49,8 @@ class Survey final : public TurnObserver {
     fmt::print("{}\ndebugging {}, process {} of n{}, at {} ms\n", verdict,
                printable(life.binary->name()), journey_.pid, journey_.node + 1,
                ms_text(life.turns[turn].time_since_epoch().count()));
+    if (journey_.halt.signal != SIGTRAP)
+      fmt::print("it is about to die of SIG{}\n", sigabbrev_np(journey_.halt.signal));
     if (life.binary->name() == "java")
       fmt::print("gdb shows only the JVM itself, and no methods or objects of Java\n");
     static_cast<void>(std::fflush(stdout));
@@ -192,6 +195,7 @@ DebuggerExit debug_with(const DebuggedRun& run, Journey& journey) {
   must(bind(listener.get(), reinterpret_cast<sockaddr*>(&name), sizeof name), "bind a socket");
   must(listen(listener.get(), 1), "listen for gdb");
   const pid_t server = start_child([&] {
+    prctl(PR_SET_CHILD_SUBREAPER, 1);  // each run leaves its dead tasks behind
     const RealFd connection(
         must(accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC), "wait for gdb"));
     listener = RealFd();

@@ -39,9 +39,9 @@ std::unique_ptr<Binary> Binary::open(const std::string& path, const std::string&
 }
 
 bool Binary::is_of_language() const {
-  constexpr std::string_view kNames[] = {"ld-",      "libc.",       "libc-",      "libpthread",
-                                         "libgcc_s", "libstdc++",   "libc++",     "libasan",
-                                         "libubsan", "libjemalloc", "libtcmalloc"};
+  constexpr std::string_view kNames[] = {"ld-",      "libc.",       "libc-",       "libpthread",
+                                         "libgcc_s", "libstdc++",   "libc++",      "libasan",
+                                         "libubsan", "libjemalloc", "libtcmalloc", "libjvm."};
   return std::ranges::any_of(kNames, [&](std::string_view one) { return name_.starts_with(one); });
 }
 

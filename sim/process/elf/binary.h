@@ -84,6 +84,10 @@ class Binary {
   mutable std::map<uint64_t, std::vector<StackFrame>> frames_;
 };
 
+// ---- mangling.cpp
+// Without result, parameters, template arguments, version, and what optimisers append.
+std::string short_name(const char* symbol);
+
 // ---- sites.cpp
 // Each returns the length of the first instruction if it is of that kind, or 0.
 size_t atomic_update_length(std::string_view code);  // lock cmpxchg, or lock xadd

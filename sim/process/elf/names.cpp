@@ -1,5 +1,4 @@
 // The part of Binary that finds the function and the line of an address.
-#include <cxxabi.h>
 #include <dwarf.h>
 #include <fmt/format.h>
 
@@ -9,49 +8,6 @@
 
 namespace tally::sim::os {
 namespace {
-
-// Rust's older mangling writes "$LT$" for "<", and ends each name with a hash.
-void decode_rust(std::string& name) {
-  constexpr size_t kHashBytes = 19;
-  constexpr std::pair<std::string_view, std::string_view> kCodes[] = {
-      {"_$", "$"},    {"$LT$", "<"}, {"$GT$", ">"}, {"$u20$", " "}, {"$u7b$", "{"},
-      {"$u7d$", "}"}, {"$C$", ","},  {"$RF$", "&"}, {"..", "::"}};
-  const size_t hash = name.rfind("::h");
-  if (hash == name.npos || hash + kHashBytes != name.size() || name.find('(') != name.npos) return;
-  name.resize(hash);
-  for (const auto& [code, text] : kCodes) {
-    for (size_t at = 0; (at = name.find(code)) != name.npos;) name.replace(at, code.size(), text);
-  }
-  if (name.starts_with('<'))
-    name.replace(0, name.rfind(">::") + 1, name.substr(1, name.find_first_of("<> ", 1) - 1));
-}
-
-// Without result, parameters, template arguments, version, and what optimisers append.
-std::string short_name(const char* symbol) {
-  std::string name = symbol == nullptr ? "" : symbol;
-  if (!name.starts_with("_Z")) return name.substr(0, name.find_first_of(".@"));
-  name = name.substr(0, std::min(name.find('@'), name.find(".llvm.")));
-  const std::unique_ptr<char, void (*)(void*)> plain(
-      abi::__cxa_demangle(name.c_str(), nullptr, nullptr, nullptr), std::free);
-  if (plain) decode_rust(name = plain.get());
-  std::string text;
-  int depth = 0;
-  for (const char c : name) {
-    const size_t last = text.find_last_not_of("<>-=");
-    if (depth == 0 && (c == '<' || c == '>') && text.substr(0, last + 1).ends_with("operator")) {
-      text += c;
-    } else if (c == '<' || c == '(' || c == '[') {
-      ++depth;
-    } else if (c == '>' || c == ')' || c == ']') {
-      --depth;
-    } else if (depth == 0 && !(c == ':' && (text.empty() || text.ends_with("::")))) {
-      text += c;
-      if (text.ends_with(" const")) text.resize(text.size() - 6);
-    }
-  }
-  text.resize(text.find_last_not_of(" &") + 1);
-  return text.substr(text.rfind(' ', text.find("operator")) + 1);
-}
 
 std::string line_text(const char* path, uint64_t line) {
   if (path == nullptr || line == 0) return {};
@@ -117,7 +73,7 @@ std::string symbol_at(Dwfl_Module* module, uint64_t address) {
 }
 
 bool is_name_of_language(std::string_view name) {
-  constexpr std::string_view kStarts[] = {"__", "std::", "core::", "alloc::", "pthread_", "_R"};
+  constexpr std::string_view kStarts[] = {"__", "std::", "core::", "alloc::", "pthread_"};
   constexpr std::string_view kNames[] = {"abort", "raise", "gsignal", "_start"};
   return std::ranges::count(kNames, name) > 0 ||
          std::ranges::any_of(kStarts, [&](std::string_view one) { return name.starts_with(one); });

@@ -1,6 +1,7 @@
 // The part of Binary that decodes instructions.
 #include <Zydis/Zydis.h>
 
+#include <set>
 #include <unordered_map>
 
 #include "sim/process/elf/go_table.h"
@@ -47,6 +48,17 @@ Sides sides_of_function(std::string_view name) {
   return is_channel || name.starts_with("sync/atomic.") ? kBothSides : kNoSide;
 }
 
+// A name ends at its first zero.
+template <class Use>
+void for_each_symbol(const Binary& binary, Use use) {
+  const std::string_view symbols = binary.section(".symtab").bytes;
+  const std::string_view names = binary.section(".strtab").bytes;
+  for (size_t at = 0; at < symbols.size(); at += sizeof(Elf64_Sym)) {
+    const auto symbol = number_at<Elf64_Sym>(symbols, at);
+    use(symbol.st_value, bytes_from(names, symbol.st_name));
+  }
+}
+
 // The functions that synchronise, and the slots that hold their addresses.
 Callees find_callees(const Binary& binary) {
   Callees all;
@@ -54,8 +66,8 @@ Callees find_callees(const Binary& binary) {
     const Sides sides = sides_of_function(name.substr(0, name.find('\0')));
     if (sides != kNoSide && address != 0) all[address] = sides;
   };
-  std::string_view symbols = binary.section(".dynsym").bytes;
-  std::string_view names = binary.section(".dynstr").bytes;
+  const std::string_view symbols = binary.section(".dynsym").bytes;
+  const std::string_view names = binary.section(".dynstr").bytes;
   for (const char* section : {".rela.plt", ".rela.dyn"}) {
     const std::string_view table = binary.section(section).bytes;
     for (size_t at = 0; at < table.size(); at += sizeof(Elf64_Rela)) {
@@ -65,12 +77,7 @@ Callees find_callees(const Binary& binary) {
       add(slot.r_offset, bytes_from(names, symbol.st_name));
     }
   }
-  symbols = binary.section(".symtab").bytes;
-  names = binary.section(".strtab").bytes;
-  for (size_t at = 0; at < symbols.size(); at += sizeof(Elf64_Sym)) {
-    const auto symbol = number_at<Elf64_Sym>(symbols, at);
-    add(symbol.st_value, bytes_from(names, symbol.st_name));
-  }
+  for_each_symbol(binary, add);
   if (binary.go() == nullptr) return all;
   for (const auto& [begin, end] : binary.functions()) add(begin, binary.go()->name_at(begin));
   return all;
@@ -102,6 +109,11 @@ const std::map<uint64_t, bool>& Binary::sites() const {
   std::map<uint64_t, bool>& all = sites_.emplace();
   const Callees callees = find_callees(*this);
   const bool is_own_file = !is_of_language();
+  // Interpreted Java has its atomic operations in these functions of the JVM.
+  std::set<uint64_t> of_java;
+  for_each_symbol(*this, [&](uint64_t address, std::string_view name) {
+    if (name.starts_with("Unsafe_CompareAnd")) of_java.insert(address);
+  });
   for (const auto& [begin, end] : functions()) {
     const std::string_view go_name = go_ ? go_->name_at(begin) : "";
     // Its scheduler and collector would take most delays, and let no goroutine get ahead.
@@ -122,7 +134,9 @@ const std::map<uint64_t, bool>& Binary::sites() const {
     };
     if (!decode_function(*this, begin, end, look)) continue;
     for (const auto& [address, is_likely] : found) {
-      if (address < end) all[address] |= is_likely && is_own_file && !is_of_go_itself(go_name);
+      if (address < end)
+        all[address] |=
+            is_likely && (is_own_file || of_java.contains(begin)) && !is_of_go_itself(go_name);
     }
   }
   return all;
