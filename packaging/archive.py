@@ -78,7 +78,7 @@ def fill(root: pathlib.Path, built: pathlib.Path, version: str) -> None:
     add_licences(list(libraries.values()), root / "lib/licences")
     for page in [*TOP.glob("*.md"), *TOP.glob("docs/**/*.*"), TOP / "sim/plan/scenario.proto"]:
         put(root / page.relative_to(TOP), page.read_bytes())
-    for folder in "examples/ci", "examples/servers":
+    for folder in "examples/ci", "examples/race", "examples/servers":
         shutil.copytree(TOP / folder, root / folder, ignore=shutil.ignore_patterns("__pycache__"))
     for page in root.glob("**/*.md"):
         drop_dead_links(page)

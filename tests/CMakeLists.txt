@@ -95,7 +95,7 @@ tally_patched(tallysim tallysim_unrelated sim/world/world.cpp sim/unrelated.patc
 tally_patched(tallysim tallysim_tutorial core/raft/election.cpp bugs/no-log-check-in-vote.patch)
 
 if(TARGET tally_process)
-  # tests/servers/races_test.py must find the race in this one.
+  # tests/servers/full.py must find the race in this one.
   if(NOT TALLY_SANITIZE)
     tally_patched(tallyd tallyd_racy net/posix/posix_disk.cpp servers/early-unlock.patch)
   endif()

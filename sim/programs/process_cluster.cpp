@@ -278,6 +278,8 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   clients_->judge(result, run_.story);
   if (result.is_ok() && !programs_.doubt.empty())
     result.set_verdict(RunResult::Verdict::kUndecided, programs_.doubt);
+  if (result.is_ok() && !programs_.missed_delay.empty())
+    result.set_verdict(RunResult::Verdict::kVacuous, programs_.missed_delay);
   if (!programs_.oracles.limit()) check_if_vacuous(!programs_.setup.has_free_clients);
   report_lacks();
   add_remarks();

@@ -19,9 +19,9 @@ bool ProcessHost::begin_delays(const Fault& fault) {
 void ProcessHost::end_delays(const Fault& fault) {
   if (program_.machine().end_delays(fault.id())) run_soon();
   if (!fault.has_file() || delay_count(fault) > 0) return;
-  programs_
-      .remarks[fmt::format("no thread was delayed at {}+{:#x}; a new build has other addresses",
-                           printable(fault.file()), fault.place())] = 1;
+  programs_.missed_delay =
+      fmt::format("no thread of n{} was delayed at {}+{:#x}; a new build has other addresses",
+                  id().value(), printable(fault.file()), fault.place());
 }
 
 uint64_t ProcessHost::delay_count(const Fault& fault) const {

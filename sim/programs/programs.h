@@ -55,6 +55,7 @@ struct Programs {
   std::map<std::string, Scene> scenes = {};  // by the clause of a violation
   std::vector<CoreFile> cores = {};
   std::vector<Fault> delays = {};  // see RunRecord
+  std::string missed_delay = {};   // a single one that has not happened
   std::vector<Stack> delayed_stacks = {};
 
   VirtualTime now() const { return env.queue.now(); }

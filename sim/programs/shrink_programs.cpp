@@ -155,6 +155,7 @@ class ProgramSteps {
     share_boot();
     shrinker_.loosen_steps();
     reduce_operations();
+    single_out_delays(shrinker_);
     end_early();
     reduce_to_minimum();
     tidy_up();

@@ -100,6 +100,15 @@ class FullTest(ClusterTest):
         for name in "cluster", "tls":
             self.sim("sweep", "--cluster", EXAMPLES / f"tallyd/{name}.txtpb", "--seeds", "1..500")
 
+    def test_only_delays_find_the_race_that_is_planted_in_tallyd(self):
+        shutil.copy(BIN.parent / "tests/tallyd_racy", self.folder / "tallyd")
+        text = (EXAMPLES / "tallyd/cluster.txtpb").read_text()
+        file = self.write("racy.txtpb", text.replace('"tallyd ', '"{here}/tallyd '))
+        self.sim("sweep", "--cluster", file, "--seeds", "1..100", "--set", "faults.delay_threads=0")
+        self.shrunken_loss(file, "1..100", "2m", "CHECK")
+        self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
+                         r"stands still for \d+ ms in tally::PosixDisk::work")
+
     def test_tallyd_passes_its_whole_life(self):
         shutil.copytree(EXAMPLES / "tallyd", self.folder / "tallyd")
         shutil.copy(f"{os.environ['TALLY_OLD_BIN_DIR']}/tallyd", self.folder / "tallyd/old")
