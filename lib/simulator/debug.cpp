@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <cmath>
+
 #include "core/text.h"
 #include "lib/simulator/output.h"
 
@@ -14,18 +16,21 @@ sim::DebuggedRun::End where_to_debug(const sim::RunResult& result, const DebugOp
                   fingerprint(result), result.digest);
   if (!result.scene && !options.at_ms)
     return {verdict + "; it has no failure, so give --node N --at MS", std::nullopt};
-  if (options.at_ms > result.sim_time / sim::ms(1))
-    return {verdict + "; --at is later than that", std::nullopt};
+  const Duration at = sim::us(std::llround(options.at_ms.value_or(0) * 1000));
+  if (at > result.sim_time) return {verdict + "; --at is later than that", std::nullopt};
   sim::Scene scene = result.scene.value_or(sim::Scene());
   if (options.node && scene.node != *options.node - 1)
     scene = {.at = scene.at, .node = static_cast<uint32_t>(*options.node - 1)};
-  if (options.at_ms) scene.at = sim::VirtualTime(sim::ms(*options.at_ms));
+  // Stories leave out the nanoseconds.
+  if (options.at_ms) scene.at = sim::VirtualTime(at + Duration(999));
   return {verdict, scene};
 }
 
 }  // namespace
 
-int debug_command(const SubjectChoice& choice, const RunOptions& run, const DebugOptions& options) {
+int debug_command(const SubjectChoice& choice, RunOptions run, const DebugOptions& options) {
+  run.seed_given = parse_seed(run.scenario, run.seed);
+  if (run.seed_given) run.scenario.clear();
   LoadedRun loaded;
   sim::RunSpec spec;
   if (const std::string error = load_spec(choice, run, loaded, spec); !error.empty())
@@ -33,8 +38,8 @@ int debug_command(const SubjectChoice& choice, const RunOptions& run, const Debu
   if (!spec.subject.has_programs()) {
     return usage_error(fmt::format(
         "debug needs the programs of a cluster file. These nodes run inside the simulator, so use: "
-        "gdb --args {} run{}",
-        program_name(), flags_of(choice, run)));
+        "gdb --args {} run --seed {}{}",
+        program_name(), spec.seed, flags_of(choice, run)));
   }
   const auto node_count = static_cast<uint32_t>(spec.params.nodes());
   if (options.node && *options.node > node_count) {

@@ -12,11 +12,11 @@ namespace tally::tools {
 
 struct DebugOptions {
   std::optional<uint64_t> node;  // from 1
-  std::optional<int64_t> at_ms;  // as stories count it
+  std::optional<double> at_ms;   // as stories count it
   std::vector<std::string> gdb_arguments;
 };
 
 // Returns the exit code of gdb, if that has started.
-int debug_command(const SubjectChoice& choice, const RunOptions& run, const DebugOptions& options);
+int debug_command(const SubjectChoice& choice, RunOptions run, const DebugOptions& options);
 
 }  // namespace tally::tools

@@ -538,9 +538,11 @@ class CommandLine {
     CLI::App& command =
         add("debug", "Open gdb on a program of a cluster file, and run forwards or backwards",
             [this] { return debug_command(choice_, run_, debug_); });
-    command.add_option("capsule", run_.scenario, "A file that a sweep has written, or a scenario")
+    command
+        .add_option("capsule", run_.scenario,
+                    "A file that a sweep has written, a scenario, or a seed")
         ->required()
-        ->type_name("CAPSULE")
+        ->type_name("CAPSULE|SEED")
         ->check(with_advice(non_empty_name, "give a capsule or a scenario"));
     command
         .add_option("gdb", debug_.gdb_arguments,
@@ -553,7 +555,14 @@ class CommandLine {
         .add_option("--at", debug_.at_ms,
                     "Begin at this time of the story, in milliseconds [default: at the failure]")
         ->type_name("MS")
-        ->transform(is_time_ms());
+        ->check(CLI::Validator(
+            [](const std::string& text) {
+              const bool is_time = text.size() < 16 &&
+                                   text.find_first_not_of("0123456789.") == text.npos &&
+                                   std::min(text.find('.'), text.size()) - 1 < 12;
+              return is_time ? "" : fmt::format("'{}': give milliseconds, such as 3201.504", text);
+            },
+            ""));
     add_subject_flags(command);
   }
 

@@ -137,6 +137,7 @@ struct Thread {
   std::vector<siginfo_t> signals;
   stack_t signal_stack{nullptr, SS_DISABLE, 0};
   std::map<uint64_t, std::string> interrupted_vectors;  // by the address of the signal's frame
+  int last_fault = 0;                                   // the signal
   uint64_t clear_tid_address = 0;
   uint64_t robust_list_address = 0;
 };
@@ -237,7 +238,7 @@ struct Kernel {
   // The one that has just run, or else the oldest, or null.
   Thread* last_thread_of(const Process& process) const;
   void end_thread(Thread& thread);
-  void end_process(Process& process, int status, bool is_own_signal = false);
+  void end_process(Process& process, int status, int own_signal = 0);
   // Ends the processes of one command, or all, without any signal.
   void end_all(std::optional<int> command = std::nullopt);
   bool has_program() const;

@@ -47,6 +47,9 @@ int fork_with_machines(std::string& problem);
 // The same for a child that will neither use nor destroy any machine that exists now.
 int fork_without_machines();
 
+// Reads the stacks that Go or Java have printed. With a `tid`, only that thread of Java.
+std::vector<Stack> printed_stacks(const std::string& output, int tid = 0);
+
 // Where programs can write the lines of Antithesis's SDKs.
 inline constexpr std::string_view kSdkDirectory = "/run/antithesis";
 inline constexpr std::string_view kSdkOutput = "/run/antithesis/sdk.jsonl";
@@ -61,7 +64,7 @@ struct Crash {
 struct Death {
   int pid = 0;
   int tid = 0;
-  int own_signal = 0;  // if it has brought that upon itself
+  int own_signal = 0;  // that it has brought upon itself, even if its handler exits
   bool is_of_command = false;
 };
 

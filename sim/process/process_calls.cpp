@@ -86,7 +86,11 @@ int sys_execveat(const Call& call, int directory, Text path, Address arguments, 
 }
 
 int sys_exit_group(const Call& call, int code) {
-  call.kernel.end_process(call.process, (code & 0xff) << 8);
+  const bool is_in_handler =
+      call.thread.task && call.thread.last_fault != 0 &&
+      std::ranges::any_of(stack_of(call.kernel, call.thread).frames, &StackFrame::is_interrupted);
+  call.kernel.end_process(call.process, (code & 0xff) << 8,
+                          is_in_handler ? call.thread.last_fault : 0);
   return 0;
 }
 

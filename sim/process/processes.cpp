@@ -88,10 +88,10 @@ void Kernel::end_thread(Thread& thread) {
   thread.task.reset();
 }
 
-void Kernel::end_process(Process& process, int status, bool is_own_signal) {
+void Kernel::end_process(Process& process, int status, int own_signal) {
   CHECK(!process.exit_status);
   if (const Thread* thread = last_thread_of(process); thread != nullptr && options.on_death)
-    options.on_death({process.pid, thread->tid, is_own_signal ? status : 0, process.command != 0});
+    options.on_death({process.pid, thread->tid, own_signal, process.command != 0});
   for (const auto& thread : threads) {
     if (thread->process.get() == &process) end_thread(*thread);
   }

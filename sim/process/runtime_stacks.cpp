@@ -8,7 +8,8 @@
 #include "sim/process/elf/go_table.h"
 #include "sim/process/kernel.h"
 
-namespace tally::sim::os {
+namespace tally::sim {
+namespace os {
 namespace {
 
 std::string output_after_sigquit(Kernel& kernel, Process& process) {
@@ -20,6 +21,7 @@ std::string output_after_sigquit(Kernel& kernel, Process& process) {
     waitpid(child, nullptr, 0);
     return output.read(0, static_cast<uint64_t>(lseek(output.get(), 0, SEEK_END)));
   }
+  for (const int ours : {STDOUT_FILENO, STDERR_FILENO}) dup2(output.get(), ours);
   MachineOptions& options = kernel.options;
   options.on_remark = options.on_call = nullptr;
   options.on_step = nullptr;
@@ -48,38 +50,6 @@ std::string text_between(const std::string& text, size_t before, const char* end
   return std::string(rest.substr(0, rest.find_first_of(ends)));
 }
 
-// If `tid` is not 0, it returns only that thread of Java.
-std::vector<Stack> printed_stacks(const std::string& output, int tid) {
-  bool is_wanted = tid == 0;
-  std::vector<Stack> all;
-  std::istringstream lines(output);
-  for (std::string line, last; std::getline(lines, line); last = line) {
-    if (line.starts_with("goroutine ") && line.ends_with("]:")) {
-      all.push_back(
-          {"goroutine " + text_between(line, 9, " "), text_between(line, line.find('['), ",]")});
-    } else if (line.starts_with("   java.lang.Thread.State: ") && last.starts_with('"')) {
-      const std::string id = text_between(last, last.rfind(" nid=") + 4, " ");
-      is_wanted = tid == 0 || std::strtol(id.c_str(), nullptr, 0) == tid;
-      all.push_back(
-          {"Java's thread " + text_between(last, 0, "\""), line.substr(line.find(':') + 2)});
-    } else if (!is_wanted || all.empty() || !line.starts_with('\t')) {
-      continue;
-    } else if (line.starts_with("\tat ")) {
-      const std::string where = text_between(line, line.find('('), ")");
-      all.back().frames.push_back({.function = text_between(line, 3, "("),
-                                   .line = where.substr(where.find('/') + 1),
-                                   .is_library = where.starts_with("java.")});
-    } else if (line.find(".go:") != line.npos && last.ends_with(')') &&
-               !last.starts_with("runtime.")) {
-      all.back().frames.push_back({.function = last.substr(0, last.rfind('(')),
-                                   .line = text_between(line, line.find_last_of("/\t"), " "),
-                                   .is_library = is_of_go_itself(last)});
-    }
-  }
-  std::erase_if(all, [](const Stack& one) { return one.frames.empty(); });
-  return all;
-}
-
 }  // namespace
 
 std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wants_all) {
@@ -90,4 +60,38 @@ std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wan
   return printed_stacks(output_after_sigquit(kernel, *thread.process), wants_all ? 0 : thread.tid);
 }
 
-}  // namespace tally::sim::os
+}  // namespace os
+
+std::vector<Stack> printed_stacks(const std::string& output, int tid) {
+  bool is_wanted = tid == 0;
+  std::vector<Stack> all;
+  std::istringstream lines(output);
+  for (std::string line, last; std::getline(lines, line); last = line) {
+    if (line.starts_with("goroutine ") && line.ends_with("]:")) {
+      all.push_back({"goroutine " + os::text_between(line, 9, " "),
+                     os::text_between(line, line.find('['), ",]")});
+    } else if (line.starts_with("   java.lang.Thread.State: ") && last.starts_with('"')) {
+      const std::string id = os::text_between(last, last.rfind(" nid=") + 4, " ");
+      is_wanted = tid == 0 || std::strtol(id.c_str(), nullptr, 0) == tid;
+      all.push_back(
+          {"Java's thread " + os::text_between(last, 0, "\""), line.substr(line.find(':') + 2)});
+    } else if (!is_wanted || all.empty() || !line.starts_with('\t')) {
+      continue;
+    } else if (line.starts_with("\tat ")) {
+      const std::string where = os::text_between(line, line.find('('), ")");
+      all.back().frames.push_back({.function = os::text_between(line, 3, "("),
+                                   .line = where.substr(where.find('/') + 1),
+                                   .is_library = where.starts_with("java.")});
+    } else if (line.find(".go:") != line.npos && last.ends_with(')') &&
+               !last.starts_with("runtime.")) {
+      all.back().frames.push_back(
+          {.function = last.substr(0, last.rfind('(')),
+           .line = os::text_between(line, line.find_last_of("/\t"), " "),
+           .is_library = os::is_of_go_itself(last) || last.starts_with("panic(")});
+    }
+  }
+  std::erase_if(all, [](const Stack& one) { return one.frames.empty(); });
+  return all;
+}
+
+}  // namespace tally::sim

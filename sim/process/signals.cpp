@@ -97,7 +97,7 @@ void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
   }
   // SIGPIPE is how most pipelines end, but no server should.
   const bool ends_server = process.parent == 1 && (signal == SIGPIPE || signal == SIGXFSZ);
-  kernel.end_process(process, signal, is_crash || ends_server);
+  kernel.end_process(process, signal, is_crash || ends_server ? signal : 0);
 }
 
 void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
@@ -184,6 +184,7 @@ bool deliver_signal(Kernel& kernel, Thread& thread) {
 
 void deliver_fault(Kernel& kernel, Thread& thread) {
   const siginfo_t info = thread.task->fault();
+  thread.last_fault = info.si_signo;
   SignalAction& action = thread.process->actions[static_cast<size_t>(info.si_signo)];
   if (action.is_ignored() || (thread.mask & signal_bit(info.si_signo)) != 0) action.handler = 0;
   act_on_signal(kernel, thread, info);
@@ -201,6 +202,7 @@ int64_t return_from_handler(Thread& thread) {
     state.*kFrameRegisters[i] = static_cast<uint64_t>(frame.context.gregs[i]);
   }
   thread.mask = frame.mask;
+  thread.last_fault = 0;
   return static_cast<int64_t>(state.rax);
 }
 

@@ -25,16 +25,15 @@ class Unwinder {
         frames_.push_back({.place = fmt::format("{:#x}", address), .is_library = true});
       return !is_return;
     }
-    // A handler returns to `mov $15, %rax; syscall`, which is no caller.
-    if (module->binary->bytes_at(address - module->bias)
-            .starts_with({"\x48\xc7\xc0\x0f\0\0\0\x0f\x05", 9}))
-      return is_interrupted_ = true;
+    if (module->binary->ends_handler(address - module->bias)) return is_interrupted_ = true;
     for (StackFrame frame :
          module->binary->frames_at(address - module->bias - (is_return ? 1 : 0))) {
       frame.is_interrupted = std::exchange(is_interrupted_, false);
       frames_.push_back(std::move(frame));
     }
-    return frames_.size() < kFramesMax;
+    if (frames_.size() < kFramesMax) return true;
+    frames_.push_back({.function = "... and its callers", .is_library = true});
+    return false;
   }
 
   bool unwind_go() {

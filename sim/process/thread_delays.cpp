@@ -30,7 +30,7 @@ std::vector<const Tracee*> racing_tasks(const Kernel& kernel) {
 
 bool ThreadDelays::begin(const DelayOrder& order) {
   if (!order.place.file.empty()) {
-    aims_.push_back({order, now_ms_ + 1});
+    aims_.push_back({order, 0});
     ++aim_version_;
     return true;
   }
@@ -46,22 +46,18 @@ bool ThreadDelays::end(int64_t id) {
     scouts_.clear();
   }
   bool has_released = false;
-  for (const Hold& hold : holds_) {
-    Thread* thread = kernel_.find_thread(hold.tid);
-    if (hold.order.id != id || thread == nullptr || thread->parked_until_ns != hold.until_ns)
+  for (const auto& thread : kernel_.threads) {
+    // Those that spin wait for as long.
+    if (thread->parked_until_ns <= kernel_.now_ns() ||
+        !ends_ns_.contains({thread->parked_until_ns, id}))
       continue;
     thread->parked_until_ns = 0;
     has_released = true;
   }
+  std::erase_if(ends_ns_, [&](const auto& one) { return one.second == id; });
   std::erase_if(holds_, [&](const Hold& one) { return one.order.id == id; });
   std::erase_if(aims_, [&](const Aim& one) { return one.order.id == id; });
   return has_released;
-}
-
-int64_t ThreadDelays::held_until_ns() const {
-  int64_t until_ns = 0;
-  for (const Hold& hold : holds_) until_ns = std::max(until_ns, hold.until_ns);
-  return until_ns;
 }
 
 // ---- The search. Its numbers are policies.
@@ -72,7 +68,7 @@ uint64_t ThreadDelays::random_below(uint64_t count) {
 
 void ThreadDelays::set_time(int64_t ms) {
   if (ms == now_ms_) return;
-  awake_from_ms_ = std::exchange(now_ms_, ms) + 1;
+  awake_from_ms_ = std::min(std::exchange(now_ms_, ms) + 1, ms);  // it begins anew after the boot
   if (!search_) return;
   if (ms >= scans_at_ms_) find_generated_sites();
   if (ms >= scouts_at_ms_) send_scouts();
@@ -124,7 +120,7 @@ void ThreadDelays::see(const Thread& thread, const Site& site) {
     const std::array code = {thread.task->peek(address).value_or(0),
                              thread.task->peek(address + 8).value_or(0)};
     see(thread, {{kGeneratedFile, address + atomic_update_length(bytes_of(code))}, kGenerated});
-  } else if (site.pool == kLikely && random_below(16) == 0) {
+  } else if (site.pool == kLikely && random_below(search_->place.address % 2 == 0 ? 4 : 16) == 0) {
     aim(site.place, 1);  // it may never come again
   }
 }
@@ -171,7 +167,8 @@ void ThreadDelays::read_ahead() const {
 }
 
 void ThreadDelays::begin_turn(const Thread& thread) {
-  if ((!search_ && aims_.empty()) || !can_race(thread)) return;
+  spin_counts_.clear();
+  if ((!search_ && aims_.empty() && !watches_spins()) || !can_race(thread)) return;
   Code& code = *thread.process->code;
   const bool is_new = std::exchange(code.listed_version, search_version_) != search_version_;
   if (std::exchange(code.planted_version, aim_version_) == aim_version_ && !is_new) return;
@@ -185,11 +182,16 @@ void ThreadDelays::begin_turn(const Thread& thread) {
     };
     for (const Aim& one : aims_) {
       const CodePlace& place = one.order.place;
-      if (place.file == binary.name() && binary.sites().contains(place.address))
+      if (place.file == binary.name() && binary.sites().all.contains(place.address))
         plant(place.address);
     }
+    if (watches_spins()) {
+      std::ranges::for_each(binary.sites().spins, plant);
+      if (passed_last_.file == binary.name() && binary.sites().all.contains(passed_last_.address))
+        plant(passed_last_.address);
+    }
     if (!is_new || !search_) continue;
-    for (const auto& [address, is_likely] : binary.sites()) {
+    for (const auto& [address, is_likely] : binary.sites().all) {
       if (!seen_.contains({binary.name(), address})) plant(address);
     }
   }
@@ -216,8 +218,8 @@ std::optional<ThreadDelays::Site> ThreadDelays::site_at(const Thread& thread) co
   if (module == nullptr && std::ranges::count(generated_sites(thread), address) > 0)
     return Site{{kGeneratedFile, address}, kGenerated};
   if (module == nullptr || !code.breakpoints.has(address)) return std::nullopt;
-  const auto found = module->binary->sites().find(address - module->bias);
-  if (found == module->binary->sites().end()) return std::nullopt;
+  const auto found = module->binary->sites().all.find(address - module->bias);
+  if (found == module->binary->sites().all.end()) return std::nullopt;
   return Site{{module->binary->name(), found->first}, found->second ? kLikely : kUnlikely};
 }
 
@@ -228,12 +230,52 @@ bool ThreadDelays::is_aimed_at(const CodePlace& place) const {
 
 bool ThreadDelays::wants(const Thread& thread) const {
   const std::optional<Site> site = site_at(thread);
-  return site && is_aimed_at(site->place);
+  return (site && is_aimed_at(site->place)) || may_spin(thread);
+}
+
+// ---- Spin locks
+//
+// If the delayed thread has one, others spin. The scheduler finds that out slowly, and not at all
+// if they count their rounds. So during a delay, we count them too.
+
+bool ThreadDelays::watches_spins() const { return spin_passes_left_ > 0; }
+
+bool ThreadDelays::may_spin(const Thread& thread) const {
+  const uint64_t address = thread.task->registers.rip;
+  const Code& code = *thread.process->code;
+  if (!watches_spins() || !can_race(thread) || !code.breakpoints.has(address)) return false;
+  const Module* module = module_at(code.modules, address);
+  return module != nullptr &&
+         (module->binary->sites().spins.contains(address - module->bias) ||
+          passed_last_ == CodePlace{module->binary->name(), address - module->bias});
+}
+
+bool ThreadDelays::holds_spinner(Thread& thread) {
+  constexpr int kRoundsMax = 24;
+  if (!may_spin(thread)) return false;
+  --spin_passes_left_;
+  if (++spin_counts_[thread.task->registers.rip] < kRoundsMax) return false;
+  if (kernel_.now_ns() < held_until_ns()) spin_passes_left_ += kRoundsMax;
+  // When the delay is over, a spinner may still get its turn first.
+  thread.parked_until_ns = std::max(held_until_ns(), kernel_.now_ns() + ms(1).count());
+  return true;
+}
+
+void ThreadDelays::watch_spins(const Thread& delayed, const CodePlace& place) {
+  spin_passes_left_ = 300;  // each costs a step
+  passed_last_ = {};
+  ++aim_version_;
+  const Module* module = module_at(delayed.process->code->modules, delayed.task->registers.rip);
+  if (module == nullptr) return;
+  const auto& all = module->binary->sites().all;
+  const auto own = all.find(place.address);
+  if (own != all.begin()) passed_last_ = {place.file, std::prev(own)->first};
 }
 
 // ---- Delays
 
 bool ThreadDelays::holds(Thread& thread) {
+  if (holds_spinner(thread)) return true;
   const std::optional<Site> site = site_at(thread);
   if (!site) return false;
   for (auto hold = holds_.begin(); hold != holds_.end(); ++hold) {
@@ -241,7 +283,6 @@ bool ThreadDelays::holds(Thread& thread) {
     if (hold->stack != thread.task->registers.rsp) {
       --hold->passes_left;
     } else if (kernel_.now_ns() < hold->until_ns) {
-      hold->tid = thread.tid;
       thread.parked_until_ns = hold->until_ns;
       return true;
     } else {
@@ -290,7 +331,9 @@ void ThreadDelays::delay(Thread& thread, const Aim& aim) {
   DelayOrder order = aim.order;
   thread.parked_until_ns = kernel_.now_ns() + ms(order.length_ms).count();
   holds_.push_back(
-      {order, thread.process->pid, thread.tid, thread.task->registers.rsp, thread.parked_until_ns});
+      {order, thread.process->pid, thread.task->registers.rsp, thread.parked_until_ns});
+  ends_ns_.emplace(thread.parked_until_ns, order.id);
+  watch_spins(thread, order.place);
   ++seen_[order.place];
   order.ordinal = aim.pass_count;
   // From the middle, the order still hits if shrinking moves the passes a little.

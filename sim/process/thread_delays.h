@@ -39,7 +39,7 @@ class ThreadDelays {
   // Code that a program generates can move, so it gets debug registers in place of breakpoints.
   std::vector<uint64_t> generated_sites(const Thread& thread) const;
   // When the last delay ends.
-  int64_t held_until_ns() const;
+  int64_t held_until_ns() const { return ends_ns_.empty() ? 0 : ends_ns_.rbegin()->first; }
 
  private:
   enum Pool : uint8_t { kLikely, kUnlikely, kGenerated };
@@ -57,7 +57,7 @@ class ThreadDelays {
   // comes back with this stack.
   struct Hold {
     DelayOrder order;
-    int pid, tid;
+    int pid;
     uint64_t stack;
     int64_t until_ns;
     int passes_left = 200;  // of others, each of which costs a step
@@ -71,6 +71,10 @@ class ThreadDelays {
   void aim_at_seen_site();
   void find_generated_sites();
   void send_scouts();
+  bool watches_spins() const;
+  bool may_spin(const Thread& thread) const;
+  bool holds_spinner(Thread& thread);
+  void watch_spins(const Thread& delayed, const CodePlace& place);
   bool is_due(const Thread& thread, const Site& site, Aim& aim);
   void delay(Thread& thread, const Aim& aim);
 
@@ -81,6 +85,10 @@ class ThreadDelays {
   uint64_t aim_version_ = 1;
   std::vector<Aim> aims_;
   std::vector<Hold> holds_;
+  std::set<std::pair<int64_t, int64_t>> ends_ns_;  // of all delays, with the ids of their orders
+  CodePlace passed_last_;  // the site before that of the delay, which may take a spin lock
+  int spin_passes_left_ = 0;
+  std::map<uint64_t, int> spin_counts_;  // in this turn, by address
 
   std::optional<DelayOrder> search_;
   uint64_t draw_count_ = 0;

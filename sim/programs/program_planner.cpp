@@ -153,9 +153,11 @@ void add_first_start_faults(const Subject& subject, uint64_t seed, const Params&
       {KILL, KILL, KILL, CRASH, SYNC_FAILS, DISK_FULL}, true);
 }
 
-// One fault lasts as long as all others, on all nodes.
+// One fault lasts as long as all others, on all nodes. Some races need the very first requests.
 void add_delays(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
-  const int64_t at_ms = params.faults().calm_start_ms();
+  const int64_t at_ms = has_stages(params) && ParamDrawer(seed).chance("races.early", 30)
+                            ? 0
+                            : params.faults().calm_start_ms();
   if (at_ms >= params.duration_ms()) return;
   Fault& fault = plan.emplace_back(draw_fault(seed, params, {.kinds = {DELAY_THREADS}},
                                               kDelayFaultId, at_ms, params.duration_ms()));

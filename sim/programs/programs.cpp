@@ -165,48 +165,11 @@ void Program::on_line(int descriptor, std::string_view line) {
     if (programs_.reads_half_lines) return;  // that is no answer
   }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
+  read_panic(line);
   log_.add(programs_.now(), without_colours(line));
   coloured_log_.add(programs_.now(), line);
   if (programs_.narrator == nullptr) return;
   programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
-}
-
-void Program::on_death(const Death& death) {
-  const bool is_of_node = number_ < programs_.node_count() && !death.is_of_command;
-  if (death.own_signal != 0 || (is_of_node && programs_.spec.cores_at == programs_.now()))
-    write_core(death.tid, death.own_signal);
-  if (death.own_signal == 0 || !is_of_node) return;
-  Stack stack = machine_.stack_of(death.tid);
-  stack.machine = to_string(programs_.who(number_));
-  stack.state = "as it " + exit_text_of({.signal = death.own_signal});
-  crashes_.push_back({programs_.now(), number_, death.pid, death.own_signal, {stack}});
-}
-
-void Program::write_core(int tid, int signal) const {
-  if (programs_.spec.cores.empty()) return;
-  CoreFile core = machine_.write_core(tid, signal, programs_.spec.cores);
-  core.title += fmt::format(" on {} at {} ms{}", to_string(programs_.who(number_)),
-                            ms_text(programs_.now().time_since_epoch().count()),
-                            signal != 0 ? ", as it " + exit_text_of({.signal = signal}) : "");
-  if (std::ranges::count(programs_.cores, core.command, &CoreFile::command) == 0)
-    programs_.cores.push_back(std::move(core));
-}
-
-void Program::blame(std::string clause, std::string message, VirtualTime at,
-                    VirtualTime since) const {
-  constexpr int kAbortSignal = 6;
-  Scene scene{at, number_};
-  if (const auto crash = std::ranges::lower_bound(crashes_, since, {}, &Scene::at);
-      crash != crashes_.end()) {
-    scene = *crash;
-    // A program that aborts has often said why. What it prints at other signals is always the same.
-    const bool is_in_log =
-        scene.signal == kAbortSignal && !log_.symptom(scene.at - ms(100)).empty();
-    const std::string frames = top_frames_text(scene.stacks.front());
-    if (!is_in_log && !frames.empty()) clause = with_symptom(clause, frames);
-  }
-  programs_.scenes.try_emplace(clause, std::move(scene));
-  programs_.oracles.violate(Oracle::kProcess, clause, std::move(message));
 }
 
 bool Program::start(const ProgramStart& command) {

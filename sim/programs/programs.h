@@ -134,6 +134,7 @@ class Program {
  private:
   MachineOptions options(SimDisk* disk);
   void on_line(int descriptor, std::string_view line);
+  void read_panic(std::string_view line);
   void on_death(const Death& death);
   VirtualTime end_began_at() const;
 
@@ -146,6 +147,8 @@ class Program {
   std::function<bool(StepType, std::string_view)> step_listener_;
   decltype(MachineOptions::on_delay) delay_listener_;
   std::vector<Scene> crashes_;
+  std::string panic_;  // the last one that Go has printed
+  VirtualTime panicked_at_ = VirtualTime::min();
   ProgramLog log_;
   ProgramLog coloured_log_;  // the same lines with their colour codes
   Recorder recorder_{programs_, number_};

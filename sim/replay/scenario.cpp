@@ -454,7 +454,8 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
                                      result.violation->message));
     } else if (!result.violation) {
       result.set_violation({Oracle::kExpectation, "an expected violation did not happen",
-                            fmt::format("oracle {} reported no violation", expected_violation),
+                            fmt::format("oracle {} reported no violation{}{}", expected_violation,
+                                        result.reason.empty() ? "" : "; ", result.reason),
                             result.event_count});
     }
     return;

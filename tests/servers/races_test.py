@@ -59,6 +59,9 @@ func main() {
 """
 RIGHT = "LOCK value = total += by; UNLOCK"
 RELOCKS = "LOCK value = total + by; UNLOCK LOCK total = value; UNLOCK"
+SPINS = "while (__atomic_exchange_n(&spin, 1, 5)) {} value = total += by; spin = 0;"
+LONG_DELAY = ("fault { kind: DELAY_THREADS trigger { at_ms: 100 } target { node: 1 } "
+              'by_ms: 900000 file: "server" place: %s }')
 ONLY_DELAYS = "survives: [DELAY_THREADS]"
 # It writes `lock xadd %rsi, (%rdi); mov %rsi, %rax; ret`, as a JVM would.
 GENERATED = r"""static long (*fetch)(long *, long);
@@ -105,8 +108,7 @@ class RaceTest(CompiledTest):
 
     def test_correct_servers_pass_and_repeat(self):
         forks = "if (!fork()) { pthread_mutex_trylock(&mutex); _exit(0); } wait(0); "
-        spins = "while (__atomic_exchange_n(&spin, 1, 5)) {} value = total += by; spin = 0;"
-        for add in RIGHT, forks + RIGHT, spins:
+        for add in RIGHT, forks + RIGHT, SPINS:
             self.counter(add)
             summary = self.check_sharing("cluster.txtpb", range(1, 3))
             self.assertEqual(summary["ok"], 2)
@@ -123,14 +125,20 @@ class RaceTest(CompiledTest):
         self.counter(RIGHT)
         places = self.summary("1..2")["work"]["places"]
         place = min(one for one in places if one.startswith("server+")).split("+")[1]
-        plan = ("fault { kind: DELAY_THREADS trigger { at_ms: 100 } target { node: 1 } "
-                'by_ms: 900000 file: "server" place: %s }')
-        self.assertEqual(self.outcome(plan % place, duration_ms=2000), "ok")
+        self.assertEqual(self.outcome(LONG_DELAY % place, duration_ms=2000), "ok")
         self.assertEqual(self.result["work"]["places"], {f"server+{place}": 1})
         self.assertEqual(self.result["work"]["requests"]["add"]["unknown"], 0)
         # This address is within an instruction.
-        self.assertEqual(self.outcome(plan % (int(place, 16) + 1), duration_ms=2000), "vacuous")
+        self.assertEqual(self.outcome(LONG_DELAY % (int(place, 16) + 1)), "vacuous")
         self.assertIn("no thread of n1 was delayed at server+", self.result["reason"])
+
+    def test_a_thread_that_spins_is_released_too(self):
+        self.counter(SPINS)
+        self.assertEqual(self.outcome(
+            "fault { kind: DELAY_THREADS trigger { at_ms: 0 } target { node: 1 } by_ms: 1 }"), "ok")
+        place = max(one for one in self.result["work"]["places"] if one.startswith("server+"))
+        self.assertEqual(self.outcome(LONG_DELAY % place.split("+")[1], duration_ms=1000), "ok")
+        self.assertEqual(self.result["work"]["requests"]["add"]["unknown"], 0)
 
     def test_gdb_at_the_place_of_delays_changes_nothing(self):
         self.counter(RELOCKS)

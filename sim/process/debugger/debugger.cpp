@@ -46,13 +46,15 @@ class Survey final : public TurnObserver {
     journey_.head_for(Journey::kSeek, {turn, {{Trap::kEndOfTurn, 0, 0}}});
     if (life.binary == nullptr) return "the file of that node's program cannot be read";
     journey_.program.assign(real_path_of(*life.binary, folder));
-    fmt::print("{}\ndebugging {}, process {} of n{}, at {} ms\n", verdict,
-               printable(life.binary->name()), journey_.pid, journey_.node + 1,
+    fmt::print("{}\ndebugging {}, process {} of n{}, at {} ms\n", verdict, printable(life.name),
+               journey_.pid, journey_.node + 1,
                ms_text(life.turns[turn].time_since_epoch().count()));
     if (journey_.halt.signal != SIGTRAP)
       fmt::print("it is about to die of SIG{}\n", sigabbrev_np(journey_.halt.signal));
     if (life.binary->name() == "java")
       fmt::print("gdb shows only the JVM itself, and no methods or objects of Java\n");
+    if (life.binary->go() != nullptr && turn == journey_.last_turn && life.code.expired())
+      fmt::print("to reach a panic: break runtime.gopanic, and then reverse-continue\n");
     static_cast<void>(std::fflush(stdout));
     return {};
   }
@@ -61,6 +63,7 @@ class Survey final : public TurnObserver {
   // Of a process with one program.
   struct Life {
     const Binary* binary = nullptr;
+    std::string name;
     std::weak_ptr<Code> code;
     std::vector<VirtualTime> turns;
     VirtualTime ended_at = VirtualTime::max();
@@ -87,6 +90,7 @@ class Survey final : public TurnObserver {
     const std::vector<Module> modules = modules_of(kernel, *thread.task);
     if (const Module* own = module_at(modules, process.entry_address))
       current_->binary = own->binary;
+    current_->name = thread.name;
     current_->code = process.code;
     living_.push_back(current_);
     return true;
@@ -94,23 +98,29 @@ class Survey final : public TurnObserver {
   Leash arrive(const std::vector<DebugRegister>& /*met*/) override { return {}; }
   void end_turn(TurnEnd /*end*/) override { current_->turns.push_back(run_.now()); }
 
-  // Of the processes that exist then, the crashed or the busiest one. A node that is down has only
-  // those that ended last. Without a node, it is the one that ran last.
+  // Of the processes that exist then, the crashed one. Or else the last to run of those with the
+  // program of the busiest, which leaves out shells. Without a node, it is the one that ran last.
   Lives::const_iterator choose(const Scene& scene) const {
     std::pair<VirtualTime, uint32_t> latest{};
     for (const auto& [key, life] : lives_) {
       if (const size_t count = life.count_until(scene.at))
         latest = std::max(latest, {life.turns[count - 1], std::get<0>(key)});
     }
+    const Binary* program = nullptr;
     const auto rank = [&](const Lives::value_type& one) {
       const auto& [node, pid, memory] = one.first;
-      const size_t count = one.second.count_until(scene.at);
-      const Duration absence = scene.at - std::min(scene.at, one.second.ended_at);
-      return std::tuple(node == scene.node.value_or(latest.second) && count > 0,
-                        pid == scene.crashed_pid ? memory : 0, -(absence / ms(100)), count);
+      const Life& life = one.second;
+      const size_t count = life.count_until(scene.at);
+      const Duration absence = scene.at - std::min(scene.at, life.ended_at);
+      return std::tuple(
+          node == scene.node.value_or(latest.second) && count > 0,
+          pid == scene.crashed_pid ? memory : 0, -(absence / ms(100)),
+          life.binary == program && count > 0 ? life.turns[count - 1] : VirtualTime::min(), count);
     };
-    const auto best = std::ranges::max_element(lives_, {}, rank);
-    return best != lives_.end() && std::get<0>(rank(*best)) ? best : lives_.end();
+    const auto busiest = std::ranges::max_element(lives_, {}, rank);
+    if (busiest == lives_.end() || !std::get<0>(rank(*busiest))) return lives_.end();
+    program = busiest->second.binary;
+    return std::ranges::max_element(lives_, {}, rank);
   }
 
   const DebuggedRun& run_;

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -60,9 +61,16 @@ class Binary {
   std::vector<StackFrame> frames_at(uint64_t address) const;
 
   // ---- sites.cpp
-  // The instructions just before and after which threads synchronise, and whether races are likely
-  // to show there.
-  const std::map<uint64_t, bool>& sites() const;
+  struct Sites {
+    // The instructions just before and after threads synchronise, and whether races are likely
+    // there.
+    std::map<uint64_t, bool> all;
+    // Each `pause`, and the atomic instructions in short loops.
+    std::set<uint64_t> spins;
+  };
+  const Sites& sites() const;
+  // True for the call of rt_sigreturn(), to which the handler of a signal returns.
+  bool ends_handler(uint64_t address) const;
   // The instructions of the function around `address`, or none if that cannot be decoded.
   std::vector<uint64_t> instructions_around(uint64_t address) const;
 
@@ -80,7 +88,7 @@ class Binary {
   std::vector<GElf_Phdr> segments_;
   std::unique_ptr<GoTable> go_;
   mutable std::map<uint64_t, uint64_t> functions_;
-  mutable std::optional<std::map<uint64_t, bool>> sites_;
+  mutable std::optional<Sites> sites_;
   mutable std::map<uint64_t, std::vector<StackFrame>> frames_;
 };
 

@@ -74,7 +74,8 @@ std::string symbol_at(Dwfl_Module* module, uint64_t address) {
 
 bool is_name_of_language(std::string_view name) {
   constexpr std::string_view kStarts[] = {"__", "std::", "core::", "alloc::", "pthread_"};
-  constexpr std::string_view kNames[] = {"abort", "raise", "gsignal", "_start"};
+  constexpr std::string_view kNames[] = {"abort",        "raise", "gsignal", "_start",
+                                         "start_thread", "clone", "clone3"};
   return std::ranges::count(kNames, name) > 0 ||
          std::ranges::any_of(kStarts, [&](std::string_view one) { return name.starts_with(one); });
 }

@@ -1,7 +1,7 @@
 // The part of Binary that decodes instructions.
 #include <Zydis/Zydis.h>
 
-#include <set>
+#include <algorithm>
 #include <unordered_map>
 
 #include "sim/process/elf/go_table.h"
@@ -88,63 +88,126 @@ uint64_t target_of(uint64_t address, std::string_view code) {
   return address + code.size() + static_cast<uint64_t>(number_at<int32_t>(code, code.size() - 4));
 }
 
-Sides sides_of_call(const Binary& binary, const Callees& callees, uint64_t target) {
-  if (!callees.contains(target)) {
-    // An entry of the PLT jumps through a slot, perhaps after endbr64 and with a prefix.
-    const std::string_view entry = binary.bytes_at(target);
-    const size_t jump = entry.substr(0, 7).find("\xff\x25");
-    if (jump != entry.npos) target = target_of(target, entry.substr(0, jump + 6));
-  }
-  return callees.contains(target) ? callees.at(target) : kNoSide;
+// An entry of the PLT jumps through a slot, perhaps after endbr64 and with a prefix.
+uint64_t callee_at(const Binary& binary, uint64_t target) {
+  const std::string_view entry = binary.bytes_at(target);
+  const size_t jump = entry.substr(0, 7).find("\xff\x25");
+  return jump == entry.npos ? target : target_of(target, entry.substr(0, jump + 6));
 }
 
 bool has_prefix(std::string_view code, const ZydisDecodedInstruction& one, const char* prefixes) {
   return code.substr(0, one.raw.prefix_count).find_first_of(prefixes) != code.npos;
 }
 
+class SiteFinder {
+ public:
+  explicit SiteFinder(const Binary& binary) : binary_(binary), callees_(find_callees(binary)) {}
+
+  Binary::Sites find() {
+    // Interpreted Java has its atomic operations in these functions of the JVM.
+    std::set<uint64_t> of_java;
+    for_each_symbol(binary_, [&](uint64_t address, std::string_view name) {
+      if (name.starts_with("Unsafe_CompareAnd")) of_java.insert(address);
+    });
+    const bool is_own_file = !binary_.is_of_language();
+    for (const auto& [begin, end] : binary_.functions()) {
+      const std::string_view go_name = binary_.go() != nullptr ? binary_.go()->name_at(begin) : "";
+      // Its scheduler and collector would take most delays, and let no goroutine get ahead.
+      if (go_name.starts_with("runtime") || go_name.starts_with("internal/runtime")) continue;
+      read({begin, end, (is_own_file || of_java.contains(begin)) && !is_of_go_itself(go_name)});
+    }
+    for (int depth = 0; depth < 4; ++depth) add_wrappers();
+    for (const Function& function : functions_) {
+      for (const Use& use : function.uses) {
+        const Sides sides = sides_of(use);
+        if (sides == kNoSide) continue;
+        sites_.all[use.begin] |= function.is_own && sides != kAfter;
+        if (use.end < function.end) sites_.all[use.end] |= function.is_own && sides != kBefore;
+      }
+    }
+    return std::move(sites_);
+  }
+
+ private:
+  // A call, or an atomic instruction, whose callee is 0.
+  struct Use {
+    uint64_t begin, end, callee;
+  };
+  struct Function {
+    uint64_t begin, end;
+    bool is_own;
+    std::vector<Use> uses = {};
+  };
+
+  Sides sides_of(const Use& use) const {
+    if (use.callee == 0) return kBothSides;
+    const auto known = callees_.find(use.callee);
+    return known == callees_.end() ? kNoSide : known->second;
+  }
+
+  void read(Function function) {
+    constexpr uint64_t kSpinBytesMax = 64;
+    std::vector<uint64_t> spins;
+    std::vector<Use>& uses = function.uses;
+    const auto look = [&](uint64_t address, std::string_view code, const auto& one) {
+      const uint64_t end = address + code.size();
+      const auto first = static_cast<uint8_t>(code[0]);
+      if ((one.raw.prefix_count > 0 && has_prefix(code, one, "\xf0")) ||
+          (one.mnemonic == ZYDIS_MNEMONIC_XCHG && (one.opcode | 1) == 0x87 &&
+           one.raw.modrm.mod != 3)) {
+        uses.push_back({address, end, 0});
+      } else if (one.mnemonic == ZYDIS_MNEMONIC_PAUSE) {
+        spins.push_back(address);
+      } else if ((one.mnemonic == ZYDIS_MNEMONIC_CALL || one.mnemonic == ZYDIS_MNEMONIC_JMP) &&
+                 code.size() >= 5) {
+        const uint64_t target = target_of(address, code);
+        if (target < function.begin || target >= function.end)
+          uses.push_back({address, end, callee_at(binary_, target)});
+      } else if ((first >> 4 == 7 || first == 0xeb) && !uses.empty() && uses.back().callee == 0) {
+        const uint64_t back = 256 - static_cast<uint8_t>(code[1]);  // of a short jump
+        if (back <= kSpinBytesMax && end - back <= uses.back().begin)
+          spins.push_back(uses.back().begin);
+      }
+    };
+    if (!decode_function(binary_, function.begin, function.end, look)) return;
+    sites_.spins.insert(spins.begin(), spins.end());
+    functions_.push_back(std::move(function));
+  }
+
+  // Otherwise, all locks of C++ without optimisation would be one site.
+  void add_wrappers() {
+    constexpr uint64_t kWrapperBytesMax = 128;
+    const auto synchronises = [&](const Use& use) { return sides_of(use) != kNoSide; };
+    Callees more;
+    for (const Function& one : functions_) {
+      if (one.is_own && one.end - one.begin <= kWrapperBytesMax &&
+          std::ranges::count_if(one.uses, synchronises) == 1)
+        more[one.begin] = sides_of(*std::ranges::find_if(one.uses, synchronises));
+    }
+    callees_.merge(more);
+  }
+
+  const Binary& binary_;
+  Callees callees_;
+  std::vector<Function> functions_;
+  Binary::Sites sites_;
+};
+
 }  // namespace
 
-const std::map<uint64_t, bool>& Binary::sites() const {
-  if (sites_) return *sites_;
-  std::map<uint64_t, bool>& all = sites_.emplace();
-  const Callees callees = find_callees(*this);
-  const bool is_own_file = !is_of_language();
-  // Interpreted Java has its atomic operations in these functions of the JVM.
-  std::set<uint64_t> of_java;
-  for_each_symbol(*this, [&](uint64_t address, std::string_view name) {
-    if (name.starts_with("Unsafe_CompareAnd")) of_java.insert(address);
-  });
-  for (const auto& [begin, end] : functions()) {
-    const std::string_view go_name = go_ ? go_->name_at(begin) : "";
-    // Its scheduler and collector would take most delays, and let no goroutine get ahead.
-    if (go_name.starts_with("runtime") || go_name.starts_with("internal/runtime")) continue;
-    std::vector<std::pair<uint64_t, bool>> found;
-    const auto look = [&](uint64_t address, std::string_view code, const auto& one) {
-      Sides sides = kNoSide;
-      if (one.raw.prefix_count > 0 && has_prefix(code, one, "\xf0")) {
-        sides = kBothSides;
-      } else if (one.mnemonic == ZYDIS_MNEMONIC_XCHG) {
-        if ((one.opcode | 1) == 0x87 && one.raw.modrm.mod != 3) sides = kBothSides;
-      } else if (one.mnemonic == ZYDIS_MNEMONIC_CALL && code.size() >= 5) {
-        sides = sides_of_call(*this, callees, target_of(address, code));
-      }
-      if (sides == kNoSide) return;
-      found.emplace_back(address, sides != kAfter);
-      found.emplace_back(address + code.size(), sides != kBefore);
-    };
-    if (!decode_function(*this, begin, end, look)) continue;
-    for (const auto& [address, is_likely] : found) {
-      if (address < end)
-        all[address] |=
-            is_likely && (is_own_file || of_java.contains(begin)) && !is_of_go_itself(go_name);
-    }
-  }
-  return all;
+const Binary::Sites& Binary::sites() const {
+  if (!sites_) sites_ = SiteFinder(*this).find();
+  return *sites_;
+}
+
+bool Binary::ends_handler(uint64_t address) const {
+  return bytes_at(address).starts_with({"\x48\xc7\xc0\x0f\0\0\0\x0f\x05", 9});
 }
 
 std::vector<uint64_t> Binary::instructions_around(uint64_t address) const {
   auto function = functions().upper_bound(address);
   if (function == functions().begin() || address >= (--function)->second) return {};
+  if (ends_handler(function->first + 1)) return {};  // glibc lets it begin a byte early
   std::vector<uint64_t> all;
   const auto add = [&](uint64_t at, std::string_view, const auto&) { all.push_back(at); };
   if (!decode_function(*this, function->first, function->second, add)) all.clear();
