@@ -82,6 +82,18 @@ class GdbTest(CompiledTest):
         self.assertRegex(text, r"(?m)^(49\d|500)\.\d+ ms$")
         self.assertIn("(waiting in clock_nanosleep)", text)
 
+    def test_a_worker_and_the_handler_of_a_signal(self):
+        self.compile(r"""void tick(int number) {}
+            int main(void) {
+              for (int i = 0; i < 500; ++i) getppid();
+              fputs("is up\n", stderr);
+              if (fork()) wait(NULL);
+              for (signal(SIGUSR1, tick);; raise(SIGUSR1)) usleep(50000);
+            }""")
+        self.alone()
+        self.assertRegex(self.debug("break tick", "continue", "finish", flags=("--at", 200.5)),
+                         "(?s)process 101 of n1.*tick .*<signal handler called>")
+
     def test_a_backtrace_of_redis(self):
         text = self.debug("break getGenericCommand", "reverse-continue", "bt", "finish",
                           run=EXAMPLES / "redis/unsynced-restart.txtpb")
@@ -112,7 +124,8 @@ class GdbTest(CompiledTest):
                                                   env={"PATH": str(self.folder)}))
         self.alone("{here}/server 1")
         for flags, error in [([], "it has no failure"), (["--node", 2], "only 1 node"),
-                             (["--at", 99999], "--at is later")]:
+                             (["--at", 99999], "--at is later"),
+                             (["--at", "nan"], "give milliseconds")]:
             self.assertIn(error, self.sim("debug", "story.txtpb", *flags, codes=(2,)))
         self.assertIn("gdb --args", self.sim("debug", "figure-8", codes=(2,)))
 

@@ -14,6 +14,8 @@ static __thread char key[64];
 static int spin;
 #define LOCK pthread_mutex_lock(&mutex);
 #define UNLOCK pthread_mutex_unlock(&mutex);
+void take(void) { LOCK }
+void give(void) { UNLOCK }
 
 long add(long by) {
   long value;
@@ -59,7 +61,7 @@ func main() {
 """
 RIGHT = "LOCK value = total += by; UNLOCK"
 RELOCKS = "LOCK value = total + by; UNLOCK LOCK total = value; UNLOCK"
-SPINS = "while (__atomic_exchange_n(&spin, 1, 5)) {} value = total += by; spin = 0;"
+SPINS = "while (__atomic_exchange_n(&spin, 1, 5)) ++value; value = total += by; spin = 0;"
 LONG_DELAY = ("fault { kind: DELAY_THREADS trigger { at_ms: 100 } target { node: 1 } "
               'by_ms: 900000 file: "server" place: %s }')
 ONLY_DELAYS = "survives: [DELAY_THREADS]"
@@ -96,6 +98,11 @@ class RaceTest(CompiledTest):
             self.counter("LOCK value = total + by; UNLOCK total = value;", "-s", linking)
             self.assertRegex(self.sweep("1..8", "--stop-at-first", code=1),
                              rf"seed \d: .*{LOST_WRITE}")
+
+    def test_a_hot_lock_in_the_same_wrapper_hides_no_race(self):
+        self.counter("for (int i = 0; i < 200; ++i) { take(); give(); } "
+                     + RELOCKS.replace("UNLOCK", "give();").replace("LOCK", "take();"))
+        self.assertIn("    add (server.c:", self.story_of_race())
 
     def test_stripped_go_with_one_processor(self):
         self.compile_go(GO_COUNTER)
@@ -146,7 +153,7 @@ class RaceTest(CompiledTest):
         capsule = min((self.folder / "found").glob("*.capsule"))
         digest = self.results("replay", capsule, codes=(1,))[-1]["digest"]
         text = self.gdb(capsule, "break add", *["reverse-continue"] * 6,
-                        *["stepi 120", "continue"] * 4, "delete", "continue")
+                        *["stepi 60", "continue"] * 3, "delete", "continue")
         self.assertEqual(text.count(f"digest {digest}"), 2, text)
 
     def test_wrong_faults(self):

@@ -22,6 +22,7 @@ int main(int count, char **words) {
   switch (words[1][0]) {
     case 'h': signal(SIGSEGV, on_signal);
     case '1': first(NULL);
+    case 'e': signal(SIGSEGV, _exit); first(NULL);
     case 'w': if (fork()) pause();
     case '2': second(NULL);
     case 'd': deep(0);
@@ -50,6 +51,12 @@ var mutex sync.Mutex
 func stuck() { mutex.Lock() }
 func main() { stuck(); for i := 0; i < 2; i++ { go stuck() }; time.Sleep(time.Hour) }
 """
+GO_PANICS = """package main
+import "os"
+var pointer *int
+func first() { *pointer = 1 }
+func main() { if os.Args[1] == "1" { first() }; panic("no room") }
+"""
 
 
 class StackTest(CompiledTest):
@@ -70,6 +77,7 @@ class StackTest(CompiledTest):
         for how, ending in [("1", "11: in first < main"), ("2", "11: in second < main"),
                             ("h", "11: in first < main"), ("w", "11: in second < main"),
                             ("d", "11: in deep"), ("n", "11: in main"), ("a", "6: in main"),
+                            ("e", "code 11: in first < main"),
                             ("l", "no room"), ("x", "exits with the code 3")]:
             self.assertRegex(self.crash(how), ending + "$")
         self.compile(CRASHES, "-s")
@@ -114,6 +122,12 @@ class StackTest(CompiledTest):
         self.assertIn("runtime.sysmon (proc.go:", text)
         self.assertIn(self.results("run", "--scenario", "story.txtpb", codes=(2,))[-1]["digest"],
                       text)
+
+    def test_the_runtime_errors_of_go_are_told_apart(self):
+        self.compile_go(GO_PANICS)
+        self.assertRegex(self.crash("1"), "nil pointer dereference: in main.first < main.main$")
+        self.assertRegex(self.crash("2"), "panic no room$")
+        self.assertIn("as it panics:\n    main.main (server.go:5)", self.explain())
 
     def test_the_core_of_a_crash_or_an_exit_is_small_and_changes_nothing(self):
         self.compile(CRASHES)
