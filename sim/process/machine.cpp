@@ -146,6 +146,7 @@ std::string Machine::start(const ProgramStart& start) {
   kernel_->exit.reset();
   kernel_->stop_signal = 0;
   kernel_->forget_recent_refusals();
+  kernel_->delays.forget_holds();
   try {
     if (kernel_->breakdown.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {

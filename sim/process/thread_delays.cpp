@@ -30,7 +30,7 @@ std::vector<const Tracee*> racing_tasks(const Kernel& kernel) {
 
 bool ThreadDelays::begin(const DelayOrder& order) {
   if (!order.place.file.empty()) {
-    aims_.push_back({order, 0});
+    aims_.push_back({order, std::nullopt, 0});
     ++aim_version_;
     return true;
   }
@@ -60,6 +60,12 @@ bool ThreadDelays::end(int64_t id) {
   return has_released;
 }
 
+void ThreadDelays::forget_holds() {
+  holds_.clear();
+  ends_ns_.clear();
+  spin_passes_left_ = 0;
+}
+
 // ---- The search. Its numbers are policies.
 
 uint64_t ThreadDelays::random_below(uint64_t count) {
@@ -70,15 +76,20 @@ void ThreadDelays::set_time(int64_t ms) {
   if (ms == now_ms_) return;
   awake_from_ms_ = std::min(std::exchange(now_ms_, ms) + 1, ms);  // it begins anew after the boot
   if (!search_) return;
+  for (Aim& one : aims_) {
+    if (!one.pool || rests(one) || one.quiet_from_ms >= rests_until_ms_[*one.pool]) continue;
+    one.quiet_from_ms = rests_until_ms_[*one.pool];
+    ++aim_version_;
+  }
   if (ms >= scans_at_ms_) find_generated_sites();
   if (ms >= scouts_at_ms_) send_scouts();
   if (ms >= std::max(aims_at_ms_, rests_until_ms_[kLikely])) aim_at_seen_site();
 }
 
-void ThreadDelays::aim(const CodePlace& place, uint64_t ordinal) {
+void ThreadDelays::aim(const Site& site, uint64_t ordinal) {
   const auto most_ms = static_cast<uint64_t>(search_->length_ms);
   const auto length_ms = static_cast<int64_t>(most_ms - random_below(most_ms - most_ms / 4));
-  aims_.push_back({{search_->id, place, ordinal, length_ms}, awake_from_ms_});
+  aims_.push_back({{search_->id, site.place, ordinal, length_ms}, site.pool, awake_from_ms_});
   ++aim_version_;
 }
 
@@ -94,10 +105,9 @@ void ThreadDelays::aim_at_seen_site() {
     std::swap(pool.back(), pool[random_below(pool.size())]);
     const CodePlace& place = used_[which].emplace_back(std::move(pool.back()));
     pool.pop_back();
-    if (is_aimed_at(place)) continue;
-    const auto has_register = [&](const Aim& one) {
-      return one.order.id == search_->id && one.order.place.file == kGeneratedFile;
-    };
+    if (std::ranges::any_of(aims_, [&](const Aim& one) { return one.order.place == place; }))
+      continue;
+    const auto has_register = [](const Aim& one) { return one.pool == kGenerated; };
     std::erase_if(aims_, [&](const Aim& one) {
       return has_register(one) &&
              std::max(one.quiet_from_ms, one.passed_ms) < now_ms_ - search_->length_ms;
@@ -106,8 +116,9 @@ void ThreadDelays::aim_at_seen_site() {
       pool.push_back(place);
       return used_[which].pop_back();
     }
-    if (depths_.contains(place)) return aim(place, 1 + random_below(48));
-    return aim(place, 1 + random_below(kOrdinalsMax[random_below(std::size(kOrdinalsMax))]));
+    uint64_t most = kOrdinalsMax[random_below(std::size(kOrdinalsMax))];
+    if (depths_.contains(place)) most = seen_[place] <= 2 * depths_[place].size() ? 32 : 3;
+    return aim({place, which}, 1 + random_below(most));
   }
 }
 
@@ -121,7 +132,7 @@ void ThreadDelays::see(const Thread& thread, const Site& site) {
                              thread.task->peek(address + 8).value_or(0)};
     see(thread, {{kGeneratedFile, address + atomic_update_length(bytes_of(code))}, kGenerated});
   } else if (site.pool == kLikely && random_below(search_->place.address % 2 == 0 ? 4 : 16) == 0) {
-    aim(site.place, 1);  // it may never come again
+    aim(site, 1);  // it may never come again
   }
 }
 
@@ -182,14 +193,10 @@ void ThreadDelays::begin_turn(const Thread& thread) {
     };
     for (const Aim& one : aims_) {
       const CodePlace& place = one.order.place;
-      if (place.file == binary.name() && binary.sites().all.contains(place.address))
+      if (!rests(one) && place.file == binary.name() && binary.sites().all.contains(place.address))
         plant(place.address);
     }
-    if (watches_spins()) {
-      std::ranges::for_each(binary.sites().spins, plant);
-      if (passed_last_.file == binary.name() && binary.sites().all.contains(passed_last_.address))
-        plant(passed_last_.address);
-    }
+    if (watches_spins()) std::ranges::for_each(binary.sites().spins, plant);
     if (!is_new || !search_) continue;
     for (const auto& [address, is_likely] : binary.sites().all) {
       if (!seen_.contains({binary.name(), address})) plant(address);
@@ -204,7 +211,9 @@ std::vector<uint64_t> ThreadDelays::generated_sites(const Thread& thread) const 
     if (place.file == kGeneratedFile) all.push_back(place.address);
   };
   for (const Hold& hold : holds_) add(hold.order.place);
-  for (const Aim& one : aims_) add(one.order.place);
+  for (const Aim& one : aims_) {
+    if (!rests(one)) add(one.order.place);
+  }
   all.insert(all.end(), scouts_.begin(), scouts_.end());
   all.resize(std::min(all.size(), kDebugRegisterCount - kernel_.options.yield_points.size()));
   return all;
@@ -223,14 +232,11 @@ std::optional<ThreadDelays::Site> ThreadDelays::site_at(const Thread& thread) co
   return Site{{module->binary->name(), found->first}, found->second ? kLikely : kUnlikely};
 }
 
-bool ThreadDelays::is_aimed_at(const CodePlace& place) const {
-  const auto is_there = [&](const auto& one) { return one.order.place == place; };
-  return std::ranges::any_of(aims_, is_there) || std::ranges::any_of(holds_, is_there);
-}
-
 bool ThreadDelays::wants(const Thread& thread) const {
   const std::optional<Site> site = site_at(thread);
-  return (site && is_aimed_at(site->place)) || may_spin(thread);
+  const auto is_there = [&](const auto& one) { return site && one.order.place == site->place; };
+  return may_spin(thread) || std::ranges::any_of(holds_, is_there) ||
+         std::ranges::any_of(aims_, [&](const Aim& one) { return is_there(one) && !rests(one); });
 }
 
 // ---- Spin locks
@@ -245,13 +251,11 @@ bool ThreadDelays::may_spin(const Thread& thread) const {
   const Code& code = *thread.process->code;
   if (!watches_spins() || !can_race(thread) || !code.breakpoints.has(address)) return false;
   const Module* module = module_at(code.modules, address);
-  return module != nullptr &&
-         (module->binary->sites().spins.contains(address - module->bias) ||
-          passed_last_ == CodePlace{module->binary->name(), address - module->bias});
+  return module != nullptr && module->binary->sites().spins.contains(address - module->bias);
 }
 
 bool ThreadDelays::holds_spinner(Thread& thread) {
-  constexpr int kRoundsMax = 24;
+  constexpr int kRoundsMax = 12;
   if (!may_spin(thread)) return false;
   --spin_passes_left_;
   if (++spin_counts_[thread.task->registers.rip] < kRoundsMax) return false;
@@ -261,44 +265,32 @@ bool ThreadDelays::holds_spinner(Thread& thread) {
   return true;
 }
 
-void ThreadDelays::watch_spins(const Thread& delayed, const CodePlace& place) {
-  spin_passes_left_ = 300;  // each costs a step
-  passed_last_ = {};
-  ++aim_version_;
-  const Module* module = module_at(delayed.process->code->modules, delayed.task->registers.rip);
-  if (module == nullptr) return;
-  const auto& all = module->binary->sites().all;
-  const auto own = all.find(place.address);
-  if (own != all.begin()) passed_last_ = {place.file, std::prev(own)->first};
-}
-
 // ---- Delays
 
 bool ThreadDelays::holds(Thread& thread) {
   if (holds_spinner(thread)) return true;
   const std::optional<Site> site = site_at(thread);
   if (!site) return false;
-  for (auto hold = holds_.begin(); hold != holds_.end(); ++hold) {
-    if (hold->order.place != site->place || hold->pid != thread.process->pid) continue;
-    if (hold->stack != thread.task->registers.rsp) {
-      --hold->passes_left;
-    } else if (kernel_.now_ns() < hold->until_ns) {
-      thread.parked_until_ns = hold->until_ns;
-      return true;
-    } else {
-      holds_.erase(hold);
-      return false;
-    }
-  }
-  std::erase_if(holds_, [&](const Hold& one) {
-    return one.passes_left <= 0 || kernel_.find_process(one.pid) == nullptr;
+  const auto is_here = [&](const Hold& one) { return one.order.place == site->place; };
+  const auto own = std::ranges::find_if(holds_, [&](const Hold& one) {
+    return is_here(one) && one.pid == thread.process->pid &&
+           one.stack == thread.task->registers.rsp;
   });
+  if (own != holds_.end()) {
+    thread.parked_until_ns = own->until_ns;
+    if (kernel_.now_ns() < own->until_ns) return true;
+    holds_.erase(own);
+    if (kernel_.now_ns() >= held_until_ns()) spin_passes_left_ = 0;
+    return false;
+  }
+  for (Hold& one : holds_) one.passes_left -= is_here(one) ? 1 : 0;
+  std::erase_if(holds_, [](const Hold& one) { return one.passes_left == 0; });
   if (search_) see(thread, *site);
   bool is_held = false;
   for (Aim& one : aims_) {
-    if (one.order.place != site->place) continue;
+    if (one.order.place != site->place || rests(one)) continue;
     if (one.passed_ms != now_ms_)
-      one = {one.order, std::max(one.quiet_from_ms, one.passed_ms + 1), now_ms_};
+      one = {one.order, one.pool, std::max(one.quiet_from_ms, one.passed_ms + 1), now_ms_};
     ++one.pass_count;
     if (is_due(thread, *site, one) && !std::exchange(is_held, true)) delay(thread, one);
   }
@@ -309,11 +301,7 @@ bool ThreadDelays::holds(Thread& thread) {
 // At a site that it has tried, a search prefers a new caller, and soon comes back for more.
 bool ThreadDelays::is_due(const Thread& thread, const Site& site, Aim& aim) {
   uint64_t& left = aim.order.ordinal;
-  if (!search_ || search_->id != aim.order.id) return --left == 0;
-  if (now_ms_ < rests_until_ms_[site.pool]) {
-    if (random_below(64) == 0) left = 0;  // each pass costs a step
-    return false;
-  }
+  if (!aim.pool) return --left == 0;
   const uint64_t depth = thread.task->registers.rsp % kPageBytes;
   const auto tried = depths_.find(site.place);
   const bool is_new = tried != depths_.end() && !tried->second.contains(depth);
@@ -333,7 +321,8 @@ void ThreadDelays::delay(Thread& thread, const Aim& aim) {
   holds_.push_back(
       {order, thread.process->pid, thread.task->registers.rsp, thread.parked_until_ns});
   ends_ns_.emplace(thread.parked_until_ns, order.id);
-  watch_spins(thread, order.place);
+  spin_passes_left_ = 200;  // each costs a step
+  ++aim_version_;
   ++seen_[order.place];
   order.ordinal = aim.pass_count;
   // From the middle, the order still hits if shrinking moves the passes a little.

@@ -29,6 +29,8 @@ class ThreadDelays {
   void set_time(int64_t ms);
   const std::map<CodePlace, uint64_t>& delay_counts() const { return seen_; }
 
+  // For a new start, whose clock may begin anew.
+  void forget_holds();
   // Finds the sites of the running programs, so that not each copy of the simulator has to.
   void read_ahead() const;
   void begin_turn(const Thread& thread);
@@ -49,7 +51,8 @@ class ThreadDelays {
   };
   struct Aim {
     DelayOrder order;
-    int64_t quiet_from_ms;  // no thread has passed from then until `passed_ms`
+    std::optional<Pool> pool;  // if the search has made it
+    int64_t quiet_from_ms;     // no thread has passed from then until `passed_ms`
     int64_t passed_ms = -1;
     uint64_t pass_count = 0;  // in that millisecond
   };
@@ -65,16 +68,16 @@ class ThreadDelays {
 
   uint64_t random_below(uint64_t count);
   std::optional<Site> site_at(const Thread& thread) const;
-  bool is_aimed_at(const CodePlace& place) const;
+  // Meanwhile it needs no breakpoint, which would cost a step for each pass.
+  bool rests(const Aim& aim) const { return aim.pool && now_ms_ < rests_until_ms_[*aim.pool]; }
   void see(const Thread& thread, const Site& site);
-  void aim(const CodePlace& place, uint64_t ordinal);
+  void aim(const Site& site, uint64_t ordinal);
   void aim_at_seen_site();
   void find_generated_sites();
   void send_scouts();
   bool watches_spins() const;
   bool may_spin(const Thread& thread) const;
   bool holds_spinner(Thread& thread);
-  void watch_spins(const Thread& delayed, const CodePlace& place);
   bool is_due(const Thread& thread, const Site& site, Aim& aim);
   void delay(Thread& thread, const Aim& aim);
 
@@ -86,7 +89,6 @@ class ThreadDelays {
   std::vector<Aim> aims_;
   std::vector<Hold> holds_;
   std::set<std::pair<int64_t, int64_t>> ends_ns_;  // of all delays, with the ids of their orders
-  CodePlace passed_last_;  // the site before that of the delay, which may take a spin lock
   int spin_passes_left_ = 0;
   std::map<uint64_t, int> spin_counts_;  // in this turn, by address
 

@@ -136,6 +136,7 @@ class FullTest(ClusterTest):
                 ("etcd/early-answer", "etcd-3.4.16", LOST_WRITE),
                 ("etcd/lost-delete", "etcd", "a watch begins at the wrong revision"),
                 ("nomad/empty-node-id", "nomad", "node ID failed"),
+                ("postgresql/half-a-transfer", "sh", "it is 395, and not 400"),
                 ("redis/cancelled-migration", "redis-server-8.8.0", LOST_WRITE),
                 ("zookeeper/empty-log", "sh", "FileHeader.deserialize"),
                 ("zookeeper/empty-snapshot", "sh", "No snapshot found"),

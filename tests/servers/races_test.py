@@ -5,6 +5,7 @@ import unittest
 
 from compiled import CompiledTest
 from simulated import LOST_WRITE
+from toys import fault
 
 COUNTER = r"""
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -146,6 +147,13 @@ class RaceTest(CompiledTest):
         place = max(one for one in self.result["work"]["places"] if one.startswith("server+"))
         self.assertEqual(self.outcome(LONG_DELAY % place.split("+")[1], duration_ms=1000), "ok")
         self.assertEqual(self.result["work"]["requests"]["add"]["unknown"], 0)
+
+    def test_a_power_loss_ends_a_delay(self):
+        self.counter("LOCK for (int i = 0; i < 99; ++i) __builtin_ia32_pause(); UNLOCK value = 0;",
+                     faults="")
+        self.outcome("fault { kind: DELAY_THREADS trigger { at_ms: 0 } target { node: 1 } "
+                     "by_ms: 50 }" + fault("CRASH", 1000), duration_ms=9000)
+        self.assertGreater(self.result["work"]["requests"]["add"]["answered"], 40)
 
     def test_gdb_at_the_place_of_delays_changes_nothing(self):
         self.counter(RELOCKS)

@@ -121,6 +121,8 @@ class SiteFinder {
       for (const Use& use : function.uses) {
         const Sides sides = sides_of(use);
         if (sides == kNoSide) continue;
+        if (use.is_in_loop && function.is_own && sides == kBothSides)
+          sites_.spins.insert(use.begin);
         sites_.all[use.begin] |= function.is_own && sides != kAfter;
         if (use.end < function.end) sites_.all[use.end] |= function.is_own && sides != kBefore;
       }
@@ -132,6 +134,7 @@ class SiteFinder {
   // A call, or an atomic instruction, whose callee is 0.
   struct Use {
     uint64_t begin, end, callee;
+    bool is_in_loop = false;
   };
   struct Function {
     uint64_t begin, end;
@@ -146,7 +149,6 @@ class SiteFinder {
   }
 
   void read(Function function) {
-    constexpr uint64_t kSpinBytesMax = 64;
     std::vector<uint64_t> spins;
     std::vector<Use>& uses = function.uses;
     const auto look = [&](uint64_t address, std::string_view code, const auto& one) {
@@ -163,10 +165,9 @@ class SiteFinder {
         const uint64_t target = target_of(address, code);
         if (target < function.begin || target >= function.end)
           uses.push_back({address, end, callee_at(binary_, target)});
-      } else if ((first >> 4 == 7 || first == 0xeb) && !uses.empty() && uses.back().callee == 0) {
-        const uint64_t back = 256 - static_cast<uint8_t>(code[1]);  // of a short jump
-        if (back <= kSpinBytesMax && end - back <= uses.back().begin)
-          spins.push_back(uses.back().begin);
+      } else if ((first >> 4 == 7 || first == 0xeb) && !uses.empty()) {  // a short jump
+        uses.back().is_in_loop |=
+            end + static_cast<uint64_t>(number_at<int8_t>(code, 1)) <= uses.back().begin;
       }
     };
     if (!decode_function(binary_, function.begin, function.end, look)) return;
