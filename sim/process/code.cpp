@@ -1,5 +1,7 @@
 #include "sim/process/code.h"
 
+#include <unistd.h>
+
 #include <filesystem>
 
 #include "sim/process/elf/binary.h"
@@ -102,6 +104,30 @@ void Breakpoints::plant(const Tracee& task, uint64_t address, uint64_t code) {
   if (plain == 0 || plain != code || static_cast<char>(word) == kInt3) return;
   if (task.poke(address, word >> 8 << 8 | static_cast<uint8_t>(kInt3)))
     covered_[address] = static_cast<char>(word);
+}
+
+void Breakpoints::plant(const Tracee& task, const Module& module,
+                        const std::vector<uint64_t>& addresses) {
+  const RealFd memory = addresses.size() > 8 ? task.open_memory() : RealFd();
+  for (auto first = addresses.begin(); first != addresses.end();) {
+    const auto end = std::upper_bound(first, addresses.end(), *first | (kPageBytes - 1));
+    const std::string_view original =
+        module.binary->bytes_at(*first).substr(0, end[-1] - *first + 8);
+    const uint64_t begin = *first;
+    const auto offset = static_cast<off_t>(module.bias + begin);
+    std::string bytes(original.size(), '\0');
+    bool is_done = memory.get() >= 0 &&
+                   pread(memory.get(), bytes.data(), bytes.size(), offset) > 0 && bytes == original;
+    for (auto one = first; is_done && one != end; ++one) bytes[*one - begin] = kInt3;
+    is_done = is_done && pwrite(memory.get(), bytes.data(), bytes.size(), offset) > 0;
+    for (; first != end; ++first) {
+      if (!is_done) {
+        plant(task, module.bias + *first, number_at<uint64_t>(original, *first - begin));
+      } else if (original[*first - begin] != kInt3) {
+        covered_[module.bias + *first] = original[*first - begin];
+      }
+    }
+  }
 }
 
 uint64_t Breakpoints::lift(const Tracee& task, uint64_t address) {

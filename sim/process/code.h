@@ -30,6 +30,8 @@ class Breakpoints {
  public:
   // Does nothing unless the eight bytes there are `code`: munmap() does not reach us.
   void plant(const Tracee& task, uint64_t address, uint64_t code);
+  // The same for ascending addresses in the file of a module, a page at a time.
+  void plant(const Tracee& task, const Module& module, const std::vector<uint64_t>& addresses);
   bool has(uint64_t address) const { return covered_.contains(address); }
   // Returns what plant() needs to put it back. REQUIRES: has(address)
   uint64_t lift(const Tracee& task, uint64_t address);

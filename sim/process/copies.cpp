@@ -175,11 +175,13 @@ int fork_with_machines(std::string& problem) {
   std::vector<os::Space> spaces;
   pid_t pid = -1;
   std::string childs_problem;
+  static bool has_forked = false;
+  const bool is_first_fork = !std::exchange(has_forked, true);
   problem = os::problem_of([&] {
     // Each child would otherwise read and hash these files anew.
     for (const os::Kernel* kernel : os::all_kernels()) {
       kernel->files.inputs();
-      kernel->delays.read_ahead();
+      if (!is_first_fork) kernel->delays.read_ahead();  // a lone copy may need none
     }
     spaces = os::find_spaces();
     os::check_room_for_copy(spaces);

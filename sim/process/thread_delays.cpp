@@ -186,21 +186,26 @@ void ThreadDelays::begin_turn(const Thread& thread) {
   if (is_new) code.modules = modules_of(kernel_, *thread.task);
   for (const Module& module : code.modules) {
     const Binary& binary = *module.binary;
-    const auto plant = [&](uint64_t address) {
-      if (!is_new && code.breakpoints.has(module.bias + address)) return;
-      code.breakpoints.plant(*thread.task, module.bias + address,
-                             number_at<uint64_t>(binary.bytes_at(address), 0));
+    std::vector<uint64_t> wanted;
+    if (is_new && search_) {
+      CodePlace place{binary.name()};
+      for (const auto& [address, is_likely] : binary.sites().all) {
+        place.address = address;
+        if (!seen_.contains(place)) wanted.push_back(address);
+      }
+      code.breakpoints.plant(*thread.task, module, std::exchange(wanted, {}));
+    }
+    const auto add = [&](uint64_t address) {
+      if (is_new || !code.breakpoints.has(module.bias + address)) wanted.push_back(address);
     };
     for (const Aim& one : aims_) {
       const CodePlace& place = one.order.place;
       if (!rests(one) && place.file == binary.name() && binary.sites().all.contains(place.address))
-        plant(place.address);
+        add(place.address);
     }
-    if (watches_spins()) std::ranges::for_each(binary.sites().spins, plant);
-    if (!is_new || !search_) continue;
-    for (const auto& [address, is_likely] : binary.sites().all) {
-      if (!seen_.contains({binary.name(), address})) plant(address);
-    }
+    if (watches_spins()) std::ranges::for_each(binary.sites().spins, add);
+    std::ranges::sort(wanted);
+    code.breakpoints.plant(*thread.task, module, wanted);
   }
 }
 

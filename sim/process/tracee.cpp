@@ -356,6 +356,10 @@ bool Tracee::poke(uint64_t address, uint64_t word) const {
   return ptrace(PTRACE_POKETEXT, pid_, address, word) == 0;
 }
 
+RealFd Tracee::open_memory() const {
+  return RealFd(::open(fmt::format("/proc/{}/mem", pid_).c_str(), O_RDWR | O_CLOEXEC));
+}
+
 std::string Tracee::vector_state() const {
   std::string state(16384, '\0');
   iovec buffer{state.data(), state.size()};

@@ -108,6 +108,8 @@ class Tracee {
   // These also reach code.
   std::optional<uint64_t> peek(uint64_t address) const;
   bool poke(uint64_t address, uint64_t word) const;
+  // For pwrite() into code, which not every Linux allows.
+  RealFd open_memory() const;
 
   // The floating-point and vector registers, in the format of XSAVE.
   std::string vector_state() const;
