@@ -267,6 +267,9 @@ bool ThreadDelays::holds_spinner(Thread& thread) {
   if (kernel_.now_ns() < held_until_ns()) spin_passes_left_ += kRoundsMax;
   // When the delay is over, a spinner may still get its turn first.
   thread.parked_until_ns = std::max(held_until_ns(), kernel_.now_ns() + ms(1).count());
+  // At first, it may be a loop that ends by itself, on the way to the race.
+  if (thread.fruitless_count < 4)
+    thread.parked_until_ns = kernel_.now_ns() + (20'000 << 2 * thread.fruitless_count++);
   return true;
 }
 

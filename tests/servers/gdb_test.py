@@ -102,12 +102,15 @@ class GdbTest(CompiledTest):
     def test_the_manual_shows_real_output(self):
         shutil.copytree(TOP / "examples/race", self.folder, dirs_exist_ok=True)
         lines = re.findall(r"(?m)^    (.+)", (TOP / "docs/debugging.md").read_text())
-        build, *commands, debug = (line.split()[1:] for line in lines if line.startswith("$ "))
+        build, sweep, shrink, explain, debug = (
+            line.split()[1:] for line in lines if line.startswith("$ "))
         subprocess.run(build, cwd=self.folder, check=True)
-        text = "".join(self.sim(*command[1:], codes=(0, 1)) for command in commands)
+        text = self.sim(*sweep[1:], codes=(1,))
+        shrink[2] = max(self.folder.glob("found/*.capsule"))
+        text += self.sim(*shrink[1:]) + self.sim(*explain[1:], codes=(1,))
         text += self.gdb(debug[2], *(line[6:] for line in lines if line.startswith("(gdb) ")))
         # These depend on the compiler and on libc.
-        vary = re.compile(r"0x\w+( in)?|[\d.]+ (ms|times)|\s")
+        vary = re.compile(r"0x\w+( in)?|client .*|ms in \w+ \S+|times?|(?<![:\d])[\d.]+|\s")
         for line in lines:
             if not line.startswith(("$ ", "(gdb) ", "...")):
                 self.assertIn(vary.sub("", line), vary.sub("", text))

@@ -216,8 +216,8 @@ DebuggerExit debug_with(const DebuggedRun& run, Journey& journey) {
   listener = RealFd();
   int status = 0;
   waitpid(start_child([&] { become_gdb(run, journey, folder.path); }), &status, 0);
-  const DebuggerExit exit{WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status), error(),
-                          true};
+  DebuggerExit exit{WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status), error(),
+                    true};
   kill(server, SIGKILL);
   waitpid(server, nullptr, 0);
   return exit;

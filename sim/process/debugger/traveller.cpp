@@ -26,7 +26,8 @@ void give_up_journey(Journey& journey, const std::string& why) {
 void wait_for_copy(pid_t child, Journey& journey) {
   int status = 0;
   for (pid_t ended = 0; ended != child && ended >= 0;) ended = waitpid(-1, &status, __WALL);
-  if (status != 0) give_up_journey(journey, "a copy of the simulator has died");
+  if (status != 0)
+    give_up_journey(journey, status == SIGINT ? "interrupted" : "a copy of the simulator has died");
 }
 
 void Traveller::travel() {

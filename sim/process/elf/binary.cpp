@@ -73,8 +73,8 @@ const std::map<uint64_t, uint64_t>& Binary::functions() const {
   // Compilers for x86-64 give each function as two numbers of 32 bits, the first one relative.
   const Section table = section(".eh_frame");
   const Section text = section(".text");
-  for (uint64_t at = 0; const uint64_t length = number_at<uint32_t>(table.bytes, at);
-       at += 4 + length) {
+  for (uint64_t at = 0; at < table.bytes.size();
+       at += uint64_t{4} + number_at<uint32_t>(table.bytes, at)) {
     if (number_at<uint32_t>(table.bytes, at + 4) == 0) continue;  // it describes no function
     const uint64_t begin =
         table.address + at + 8 + static_cast<uint64_t>(number_at<int32_t>(table.bytes, at + 8));

@@ -124,7 +124,8 @@ std::string short_name(const char* symbol) {
       ++depth;
     } else if (c == '>' || c == ')' || c == ']') {
       --depth;
-    } else if (depth == 0 && !(c == ':' && (text.empty() || text.ends_with("::")))) {
+    } else if (depth == 0 &&
+               !(c == ':' && (text.empty() || text.ends_with("::") || text.ends_with(' ')))) {
       text += c;
       if (text.ends_with(" const")) text.resize(text.size() - 6);
     }
