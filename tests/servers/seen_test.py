@@ -22,7 +22,8 @@ class Crashes(ToyTest):
             with self.subTest(name):
                 self.shell(with_worker(f"kill -{name} $$"))
                 self.assertRegex(self.outcome(),
-                                 f"^process: a process crashes: .*sh dies of the signal {number}: in")
+                                 "^process: a process crashes: "
+                                 f".*sh dies of the signal {number}: in ")
 
     def test_a_worker_may_exit_or_be_killed(self):
         for end in "exit 3", "kill -KILL $$", "sleep 9 & kill -ABRT $!":

@@ -83,7 +83,8 @@ class StoriesTest(ClusterTest):
     def test_a_silent_crash_is_not_blamed_on_an_earlier_error(self):
         self.script("echo error: no peer; sleep 0.5; kill -SEGV $$")
         self.assertRegex(self.failure("")["fingerprint"],
-                         "^process: a process ends without a cause: dies of the signal 11: in [^:]*$")
+                         "^process: a process ends without a cause: "
+                         "dies of the signal 11: in [^:]*$")
 
     def test_a_shrunken_scenario_expects_its_own_crash(self):
         self.script(TWO_BUGS, count=2)
