@@ -344,6 +344,7 @@ void enforce_memory_limit(Kernel& kernel, uint64_t more_bytes = 0);
 std::string damage_file(Kernel& kernel, const FileDamage& damage);
 
 // ---- signals.cpp
+void report_crash(Kernel& kernel, const Process& process, int signal);
 siginfo_t signal_info(int signal, int code, int sender);
 // To the whole process if `thread` is null.
 void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginfo_t& info);

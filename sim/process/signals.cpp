@@ -89,12 +89,7 @@ void interrupt_wait(Kernel& kernel, Thread& thread, const SignalAction& action) 
 void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
   constexpr std::array kFaults = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP};
   const bool is_crash = is_own && std::ranges::count(kFaults, signal) > 0;
-  if (is_crash) {
-    const Crash crash{process.program.substr(process.program.rfind('/') + 1), signal,
-                      process.command != 0};
-    if (kernel.options.on_crash) kernel.options.on_crash(crash);
-    if (!crash.is_of_command && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
-  }
+  if (is_crash) report_crash(kernel, process, signal);
   // SIGPIPE is how most pipelines end, but no server should.
   const bool ends_server = process.parent == 1 && (signal == SIGPIPE || signal == SIGXFSZ);
   kernel.end_process(process, signal, is_crash || ends_server ? signal : 0);
@@ -125,6 +120,13 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
 }
 
 }  // namespace
+
+void report_crash(Kernel& kernel, const Process& process, int signal) {
+  const Crash crash{process.program.substr(process.program.rfind('/') + 1), signal,
+                    process.command != 0};
+  if (kernel.options.on_crash) kernel.options.on_crash(crash);
+  if (!crash.is_of_command && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
+}
 
 siginfo_t signal_info(int signal, int code, int sender) {
   siginfo_t info;

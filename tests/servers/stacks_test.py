@@ -22,6 +22,7 @@ int main(int count, char **words) {
   switch (words[1][0]) {
     case 'h': signal(SIGSEGV, on_signal);
     case '1': first(NULL);
+    case 'f': if (fork()) pause();
     case 'e': signal(SIGSEGV, _exit); first(NULL);
     case 'w': if (fork()) pause();
     case '2': second(NULL);
@@ -78,6 +79,7 @@ class StackTest(CompiledTest):
                             ("h", "11: in first < main"), ("w", "11: in second < main"),
                             ("d", "11: in deep"), ("n", "11: in main"), ("a", "6: in main"),
                             ("e", "code 11: in first < main"),
+                            ("f", "a process crashes: .*11: in first < main"),
                             ("l", "no room"), ("x", "exits with the code 3")]:
             self.assertRegex(self.crash(how), ending + "$")
         self.compile(CRASHES, "-s")
