@@ -38,9 +38,10 @@ def in_child(work):
 PITFALLS = {
     "memory that children do not get": """
 kept, wiped = (mmap.mmap(-1, 4096, mmap.MAP_PRIVATE) for _ in range(2))
-libc.signal(11, libc._exit)  # a crash would end the run
+file, address = file_of("a"), ctypes.byref(ctypes.c_char.from_buffer(kept))
+is_there = lambda: libc.write(file, address, 1)  # a crash would end the run
 kept.madvise(mmap.MADV_DONTFORK), wiped.madvise(18), bump(kept), bump(wiped)
-tick = lambda: (bump(kept), bump(wiped), in_child(lambda: wiped[0]), in_child(lambda: kept[0]))
+tick = lambda: (bump(kept), bump(wiped), in_child(lambda: wiped[0]), in_child(is_there))
 """,
     "a private mapping of a file": """
 file = file_of("a")
