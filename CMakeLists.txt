@@ -234,9 +234,11 @@ foreach(library tally_tools tally_server tally_simulator)
 endforeach()
 # The server level of the simulator is a library of its own, because only it needs net/.
 tally_library(tally_sim_server HEADERS sim SOURCES sim/tally/server LIBRARIES tally_sim tally_net)
-if(TALLY_LIBDW AND TALLY_LIBELF AND TALLY_ZYDIS)
+if(TALLY_LIBDW AND TALLY_LIBELF AND TALLY_ZYDIS AND TALLY_LIBARCHIVE)
   tally_library(tally_process HEADERS sim SOURCES sim/process
-    LIBRARIES tally_sim ${TALLY_LIBDW} ${TALLY_LIBELF} ${TALLY_ZYDIS})
+    LIBRARIES tally_sim ${TALLY_LIBDW} ${TALLY_LIBELF} ${TALLY_ZYDIS} ${TALLY_LIBARCHIVE}
+      OpenSSL::Crypto)
+  target_link_libraries(tally_process PRIVATE simdjson::simdjson)
   tally_library(tally_programs HEADERS sim SOURCES sim/programs LIBRARIES tally_process)
 else()
   add_compile_definitions(TALLY_WITHOUT_PROGRAMS)

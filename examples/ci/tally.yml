@@ -1,5 +1,6 @@
-# A workflow for GitHub Actions. Copy it to .github/workflows, and put cluster.txtpb at the top of
-# your repository. The repository's variable TALLYSIM_URL names the archive of `./dev package`.
+# A workflow for GitHub Actions. Copy it to .github/workflows, and put cluster.txtpb beside the
+# Dockerfile at the top of your repository.
+# The repository's variable TALLYSIM_URL names the archive of `./dev package`.
 name: tally
 on: [push, pull_request]
 permissions:
@@ -20,10 +21,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
 
-      - name: Build or install your server
+      - name: Build the image of your server
         run: |
-          sudo apt-get update
-          sudo apt-get install -y redis-server
+          docker build -t server .
+          docker save -o server.tar server
 
       - name: Unpack tallysim
         run: |
@@ -49,3 +50,10 @@ jobs:
         with:
           name: tally
           path: found
+
+      - name: Keep the image, with which they replay elsewhere
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: image
+          path: server.tar

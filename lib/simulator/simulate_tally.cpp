@@ -20,7 +20,7 @@ std::optional<sim::ClusterError> refuse_cluster(const std::string& path,
                                                 sim::Subject& /*subject*/) {
   return sim::ClusterError{path +
                                ": the programs of a cluster file run only on x86-64 Linux, in a "
-                               "build with libdw and Zydis",
+                               "build with libdw, Zydis and libarchive",
                            true};
 }
 

@@ -12,7 +12,8 @@ namespace {
 struct stat attributes_of(const Call& call, int directory, Text path, int flags) {
   struct stat facts {};
   facts.st_blksize = kPageBytes;
-  facts.st_uid = facts.st_gid = kUserId;
+  facts.st_uid = call.process.user.uid.effective;
+  facts.st_gid = call.process.user.gid.effective;
   facts.st_nlink = 1;
   if (path.empty() && (flags & AT_EMPTY_PATH) && directory != AT_FDCWD &&
       !call.file(directory)->inode) {
@@ -29,7 +30,11 @@ struct stat attributes_of(const Call& call, int directory, Text path, int flags)
     facts.st_mode = inode->open(O_PATH)->type() | 0600;
   }
   facts.st_nlink = inode->link_count;
-  if (!inode->real_path.empty() && inode->real_mount.empty()) facts.st_uid = facts.st_gid = 0;
+  const bool is_installed =
+      !inode->real_path.empty() && inode->real_mount.empty() && inode->origin == nullptr;
+  const Owner owner = is_installed ? Owner() : call.process.user.owner_of(*inode);
+  facts.st_uid = owner.user;
+  facts.st_gid = owner.group;
   facts.st_size = static_cast<off_t>(inode->is_directory() ? kPageBytes
                                      : inode->is_link()    ? inode->target.size()
                                                            : inode->size);
@@ -54,7 +59,8 @@ int sys_statx(const Call& call, int directory, Text path, int flags, uint32_t, A
   facts.stx_mask = STATX_BASIC_STATS;
   facts.stx_blksize = kPageBytes;
   facts.stx_nlink = static_cast<uint32_t>(from.st_nlink);
-  facts.stx_uid = facts.stx_gid = from.st_uid;
+  facts.stx_uid = from.st_uid;
+  facts.stx_gid = from.st_gid;
   facts.stx_mode = static_cast<uint16_t>(from.st_mode);
   facts.stx_ino = from.st_ino;
   facts.stx_size = static_cast<uint64_t>(from.st_size);
@@ -88,7 +94,7 @@ int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
 int sys_faccessat2(const Call& call, int directory, Text path, mode_t wanted, int flags) {
   const InodePtr inode = call.existing(directory, path, flags);
   require((wanted & W_OK) == 0 || inode->place != Inode::Place::kReadOnly || inode->open, EROFS);
-  return (inode->mode >> 6 & wanted) == wanted ? 0 : -EACCES;
+  return call.process.user.may(*inode, wanted) ? 0 : -EACCES;
 }
 
 InodePtr changeable(const Call& call, int directory, Text path, int flags) {
@@ -99,14 +105,27 @@ InodePtr changeable(const Call& call, int directory, Text path, int flags) {
 
 int change_mode(const Call& call, int directory, Text path, mode_t mode, int flags) {
   const InodePtr inode = changeable(call, directory, path, flags);
+  require(call.process.user.may_change(*inode), EPERM);
+  // The real Linux would not run the real file.
+  if ((mode & ~inode->mode & S_IXUSR) != 0) call.kernel.files.make_changeable(inode);
   inode->mode = (inode->mode & S_IFMT) | (mode & 07777);
   return 0;
 }
 
 int sys_fchownat(const Call& call, int directory, Text path, uint32_t user, uint32_t group,
                  int flags) {
-  changeable(call, directory, path, flags);
-  for (const uint32_t id : {user, group}) require(id == kUserId || id == ~0U, EPERM);
+  // Pipes and sockets keep no owner. Entry scripts give away their /dev/stdout.
+  if (path.empty() && directory != AT_FDCWD && !call.file(directory)->inode) return 0;
+  if (const InodePtr link = call.existing(directory, path, flags); link->is_link() && link->open)
+    return 0;
+  const InodePtr inode = changeable(call, directory, path, flags);
+  const User& caller = call.process.user;
+  const Owner old = caller.owner_of(*inode);
+  const Owner next{user == kSameId ? old.user : user, group == kSameId ? old.group : group};
+  const bool is_modest = caller.may_change(*inode) && next.user == old.user &&
+                         (next.group == old.group || caller.is_in_group(next.group));
+  require(is_modest || caller.is_privileged(), EPERM);
+  inode->owner = next;
   return 0;
 }
 
@@ -160,7 +179,10 @@ void add_attribute_calls(CallTable& table) {
     return call.file(number)->inode ? change_mode(call, number, "", mode, AT_EMPTY_PATH) : 0;
   });
   table.add("fchownat", sys_fchownat);
-  table.add("chown lchown", [](const Call& call, Text path, uint32_t user, uint32_t group) {
+  table.add("chown", [](const Call& call, Text path, uint32_t user, uint32_t group) {
+    return sys_fchownat(call, AT_FDCWD, path, user, group, 0);
+  });
+  table.add("lchown", [](const Call& call, Text path, uint32_t user, uint32_t group) {
     return sys_fchownat(call, AT_FDCWD, path, user, group, AT_SYMLINK_NOFOLLOW);
   });
   table.add("fchown", [](const Call& call, int number, uint32_t user, uint32_t group) {

@@ -161,6 +161,11 @@ class CallTable {
 // Returns the number as text if it has no name that we know.
 std::string call_name(uint64_t number);
 
+template <int kError>
+int refuse_call(const Call& call) {
+  return call.kernel.refuse("the system call " + call_name(call.thread.call_number), kError);
+}
+
 // Each is in the file of its name.
 void add_aio_calls(CallTable& table);
 void add_attribute_calls(CallTable& table);
@@ -175,5 +180,6 @@ void add_process_calls(CallTable& table);
 void add_signal_calls(CallTable& table);
 void add_socket_calls(CallTable& table);
 void add_time_calls(CallTable& table);
+void add_user_calls(CallTable& table);
 
 }  // namespace tally::sim::os

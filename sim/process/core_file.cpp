@@ -175,6 +175,9 @@ CoreFile write_core(const Kernel& kernel, const Thread& thread, int signal,
     }
   }
   core.command.insert(core.command.end(), {"-c", path});
+  if (kernel.options.image)
+    core.command.insert(core.command.end(),
+                        {"-iex", "set sysroot " + kernel.options.image->folder});
   if (!search_path.empty()) core.command.insert(core.command.end(), {"-iex", search_path});
   return core;
 }

@@ -22,16 +22,18 @@ Candidate candidate_of(const InodePtr& file) {
   return found;
 }
 
-void find_candidates(const Kernel& kernel, const Inode& directory, const std::string& path,
-                     const std::string& prefix, std::vector<Candidate>& found) {
+void find_candidates(const Kernel& kernel, const Inode& directory, const std::string& volume,
+                     const std::string& path, const std::string& prefix,
+                     std::vector<Candidate>& found) {
   for (const auto& [name, inode] : directory.entries) {
     const std::string whole = fmt::format("{}/{}", path, name);
     if (inode->place != Inode::Place::kDisk) continue;
-    if (inode->is_directory()) find_candidates(kernel, *inode, whole, prefix, found);
+    if (inode->is_directory()) find_candidates(kernel, *inode, volume, whole, prefix, found);
     // No server checks its own configuration.
-    const bool is_meant = prefix.empty()
-                              ? !kernel.options.files.contains(whole)
-                              : whole.starts_with(prefix) || whole.starts_with("/data/" + prefix);
+    const bool is_meant =
+        prefix.empty()
+            ? !kernel.options.files.contains(whole)
+            : whole.starts_with(prefix) || whole.starts_with(fmt::format("{}/{}", volume, prefix));
     if (!inode->is_regular() || !is_meant) continue;
     Candidate one = candidate_of(inode);
     if (one.byte_count > 0) found.push_back(std::move(one));
@@ -51,7 +53,8 @@ uint64_t offset_in(const Candidate& candidate, uint64_t place) {
 
 std::string damage_file(Kernel& kernel, const FileDamage& damage) {
   std::vector<Candidate> candidates;
-  find_candidates(kernel, *kernel.files.data_directory(), "/data", damage.prefix, candidates);
+  for (const auto& [path, top] : kernel.files.volumes())
+    find_candidates(kernel, *top, path, path, damage.prefix, candidates);
   if (candidates.empty()) return {};
   // Each file has the same chance, because the small ones often hold terms and votes.
   const Candidate& chosen = candidates[damage.place % candidates.size()];

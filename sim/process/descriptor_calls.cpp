@@ -271,7 +271,14 @@ int sys_inotify_init1(const Call& call, int flags) {
   return call.process.add(std::make_shared<Inotify>(flags & O_NONBLOCK), flags & O_CLOEXEC);
 }
 
+constexpr const char* kInotifyLack = "inotify for writable files";
+
 }  // namespace
+
+void Kernel::note_change(const Inode& file) {
+  const InodePtr directory = file.is_directory() ? nullptr : file.parent.lock();
+  if (file.is_watched || (directory && directory->is_watched)) ++lacks[kInotifyLack];
+}
 
 void add_descriptor_calls(CallTable& table) {
   table.add("close", sys_close);
@@ -293,8 +300,12 @@ void add_descriptor_calls(CallTable& table) {
   table.add("inotify_init1", sys_inotify_init1);
   table.add("inotify_init", [](const Call& call) { return sys_inotify_init1(call, 0); });
   table.add("inotify_add_watch", [](const Call& call, int number, Text path) {
-    if (call.existing(AT_FDCWD, path, 0)->place != Inode::Place::kReadOnly) {
-      call.kernel.lack("inotify for writable files", ENOSPC);
+    const InodePtr file = call.existing(AT_FDCWD, path, 0);
+    if (file->place != Inode::Place::kReadOnly) {
+      // All of an image is writable, but little of it ever changes.
+      if (file->place == Inode::Place::kDisk || call.kernel.files.image() == nullptr)
+        call.kernel.lack(kInotifyLack, ENOSPC);
+      file->is_watched = true;
     }
     return ++call.file<Inotify>(number, EINVAL)->watch_count;
   });

@@ -1,5 +1,4 @@
-// The calls that ask about the machine and its only user, and those that it refuses.
-#include <linux/capability.h>
+// The calls that ask about the machine, and those that it refuses.
 #include <linux/membarrier.h>
 #include <sched.h>
 #include <sys/sysinfo.h>
@@ -36,29 +35,10 @@ int sys_sched_getaffinity(const Call& call, int, size_t size, Address out) {
   return 8;
 }
 
-int sys_capget(const Call& call, Address header, Address out) {
-  if (call.task.get<uint32_t>(header) != _LINUX_CAPABILITY_VERSION_3) {
-    call.give<uint32_t>(header, _LINUX_CAPABILITY_VERSION_3);
-    return out == 0 ? 0 : -EINVAL;
-  }
-  call.give(out, std::array<uint32_t, 6>{});
-  return 0;
-}
-
-template <int kError>
-int refuse_call(const Call& call) {
-  return call.kernel.refuse("the system call " + call_name(call.thread.call_number), kError);
-}
-
 template <int kOfRealTime>
 int priority_bound(const Call&, int policy) {
   if (policy == SCHED_FIFO || policy == SCHED_RR) return kOfRealTime;
   return policy >= SCHED_OTHER && policy <= SCHED_DEADLINE ? 0 : -EINVAL;
-}
-
-template <class... Ids>
-int keep_user(const Call&, Ids... ids) {
-  return ((ids == kUserId || ids == ~0U) && ...) ? 0 : -EPERM;
 }
 
 }  // namespace
@@ -70,17 +50,6 @@ void add_fact_calls(CallTable& table) {
     return Buffers(out, count)
         .scatter(call, call.kernel.random_bytes(std::min<size_t>(count, 1 << 25)));
   });
-
-  table.add("getuid geteuid getgid getegid setfsuid setfsgid", [](const Call&) { return kUserId; });
-  table.add("getresuid getresgid",
-            [](const Call& call, Address real, Address effective, Address saved) {
-              for (const Address out : {real, effective, saved}) call.give(out, kUserId);
-              return 0;
-            });
-  table.add("setuid setgid", keep_user<uint32_t>);
-  table.add("setreuid setregid", keep_user<uint32_t, uint32_t>);
-  table.add("setresuid setresgid", keep_user<uint32_t, uint32_t, uint32_t>);
-  table.add("capget", sys_capget);
 
   table.add("sched_getaffinity", sys_sched_getaffinity);
   table.add("getcpu", [](const Call& call, Address processor, Address node) {
@@ -102,13 +71,13 @@ void add_fact_calls(CallTable& table) {
             [](const Call&, int command) { return command == MEMBARRIER_CMD_QUERY ? 0x7f : 0; });
   // The seed alone decides who runs, and nothing is swapped.
   table.add(
-      "getgroups sched_getscheduler sched_setscheduler sched_setparam sched_setaffinity "
+      "sched_getscheduler sched_setscheduler sched_setparam sched_setaffinity "
       "ioprio_get ioprio_set mlock mlock2 munlock mlockall munlockall",
       [](const Call&) { return 0; });
 
-  // These need root on many real machines too.
+  // These need more than the root of a container on many real machines too.
   table.add(
-      "setgroups capset chroot mount umount2 unshare setns sethostname settimeofday "
+      "mount umount2 unshare setns sethostname settimeofday "
       "clock_settime reboot bpf perf_event_open userfaultfd ptrace",
       refuse_call<EPERM>);
   // The libraries that make these calls always have another way.

@@ -15,12 +15,6 @@ namespace {
 
 // The time of all read-only files whose real time stays hidden: 2020-01-01.
 constexpr int64_t kFixedTimeNs = 1'577'836'800 * kSecondNs;
-constexpr const char* kMemoryDirectories[] = {"/tmp", "/var/tmp", "/run", "/dev/shm"};
-
-std::string resolved_real_path(const std::string& path) {
-  char resolved[PATH_MAX];
-  return realpath(path.c_str(), resolved) != nullptr ? resolved : "";
-}
 
 // Returns false if a link in a mounted folder would lead elsewhere in the simulated tree.
 bool link_keeps_meaning(const std::string& target, const std::string& resolved,
@@ -62,6 +56,11 @@ uint64_t hash_real_file(const std::string& path) {
 
 }  // namespace
 
+std::string resolved_real_path(const std::string& path) {
+  char resolved[PATH_MAX];
+  return realpath(path.c_str(), resolved) != nullptr ? resolved : "";
+}
+
 std::string Inode::path() const {
   std::string whole = "/" + name;
   for (InodePtr up = parent.lock(); up && !up->name.empty(); up = up->parent.lock()) {
@@ -74,63 +73,6 @@ void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::s
   for (off_t at = 0; (at = lseek(file.get(), at, SEEK_DATA)) >= 0; at += off_t{kPageBytes}) {
     use(static_cast<uint64_t>(at), file.read(static_cast<uint64_t>(at), kPageBytes));
   }
-}
-
-// ---- Setting up
-
-void FileTree::format_disk() {
-  data_ = make(Inode::Place::kDisk, S_IFDIR | 0700);
-  boot();
-  kernel_.volume.prepare([&] { add_given_files(true); });
-}
-
-void FileTree::boot() {
-  root_ = make(Inode::Place::kReadOnly, S_IFDIR | 0755);
-  root_->real_path = "/.";
-  root_->link_count = 1;
-  set_entry({root_, "data", nullptr}, data_);
-  add_system_files(kernel_);
-  for (const char* path : kMemoryDirectories) {
-    add(path, S_IFDIR | 01777)->place = Inode::Place::kMemory;
-  }
-  add_sdk_files(kernel_);
-  for (const auto& [path, real_path] : kernel_.options.mounts) {
-    const Found at = make_way(path);
-    const std::string resolved = resolved_real_path(real_path);
-    add_real(at.directory, at.name, resolved, resolved);
-  }
-  add_given_files(false);
-}
-
-void FileTree::add_given_files(bool is_for_disk) {
-  for (const auto& [path, text] : kernel_.options.files) {
-    if (path.starts_with("/data/") != is_for_disk) continue;
-    const Found at = make_way(path);
-    const mode_t mode = S_IFREG | (text.starts_with("#!") ? 0700 : 0600);
-    if (at.directory->place != Inode::Place::kReadOnly) {
-      write(create(at, mode), 0, text);
-      continue;
-    }
-    const InodePtr file = add(at.directory, at.name, mode | (mode & 0500) >> 6);
-    file->size = text.size();
-    file->text = [copy = text] { return copy; };
-  }
-}
-
-// Makes the directories on the way to `path`.
-Found FileTree::make_way(const std::string& path) {
-  for (size_t end = 0; (end = path.find('/', end + 1)) != std::string::npos;) {
-    const Found at = find(root_, path.substr(0, end));
-    if (at.inode) continue;
-    at.directory->place == Inode::Place::kReadOnly ? add(at.directory, at.name, S_IFDIR | 0755)
-                                                   : create(at, S_IFDIR | 0755);
-  }
-  return find(root_, path, false);
-}
-
-InodePtr FileTree::add(const std::string& path, mode_t mode) {
-  const Found at = make_way(path);
-  return add(at.directory, at.name, mode);
 }
 
 InodePtr FileTree::add(const InodePtr& directory, const std::string& name, mode_t mode) {
@@ -156,7 +98,9 @@ InodePtr FileTree::add_real(const InodePtr& directory, const std::string& name,
     if (readlink(path.c_str(), text, sizeof text - 1) < 0) return nullptr;
     target = text;
     const std::string resolved = mount.empty() ? "" : resolved_real_path(path);
-    if (!link_keeps_meaning(target, resolved, mount)) {
+    const bool leads_into_image =
+        image() != nullptr && !resolved.empty() && target.starts_with('/');
+    if (leads_into_image || !link_keeps_meaning(target, resolved, mount)) {
       return add_real(directory, name, resolved, resolved);
     }
   } else if (!S_ISREG(facts.st_mode) && !S_ISDIR(facts.st_mode)) {
@@ -180,6 +124,7 @@ InodePtr FileTree::entry(const InodePtr& directory, const std::string& name) {
   if (directory->refresh) directory->refresh(directory);
   const auto known = directory->entries.find(name);
   if (known != directory->entries.end()) return known->second;
+  if (directory->origin != nullptr) return add_from_image(directory, name);
   // Names such as /.dockerenv describe the real computer.
   if (directory->real_path.empty() || (directory == root_ && name.starts_with('.'))) return nullptr;
   return add_real(directory, name, directory->real_path + "/" + name, directory->real_mount);
@@ -225,6 +170,10 @@ InodePtr FileTree::existing(InodePtr from, std::string_view path, bool follows) 
 const std::map<std::string, InodePtr>& FileTree::list(const InodePtr& directory) {
   if (directory->refresh) directory->refresh(directory);
   if (directory->real_path.empty()) return directory->entries;
+  if (directory->origin != nullptr) {
+    for (const auto& each : directory->origin->entries) entry(directory, each.first);
+    return directory->entries;
+  }
   DIR* real = opendir(directory->real_path.c_str());
   require(real != nullptr, errno);
   while (const dirent* next = readdir(real)) entry(directory, next->d_name);
@@ -257,6 +206,7 @@ std::string FileTree::bytecode(const Inode& file, std::string bytes) {
 std::shared_ptr<RealFd> FileTree::content(const Inode& file) {
   if (file.data) return file.data;
   if (file.text) return file_with(file.text());
+  if (file.origin != nullptr) return image_content(file.real_path, file.size);
   const int number = open(file.real_path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
   require(number >= 0 || errno == EMFILE, errno);
   must(number, "open a file");
@@ -283,14 +233,23 @@ InodePtr FileTree::make(Inode::Place place, mode_t mode) {
   auto inode = std::make_shared<Inode>();
   inode->number = ++inode_count_;
   inode->mode = mode;
+  if (kernel_.current != nullptr) inode->owner = kernel_.current->process->user.owner();
   inode->place = place;
   inode->modified_ns = kernel_.wall_ns();
   if (inode->is_regular()) inode->data = std::make_shared<RealFd>(RealFd::in_memory());
   return inode;
 }
 
+void FileTree::require_writable(const Inode& directory) const {
+  if (directory.place == Inode::Place::kReadOnly || kernel_.current == nullptr) return;
+  require(kernel_.current->process->user.may(directory, W_OK), EACCES);
+}
+
 void FileTree::set_entry(const Found& at, const InodePtr& inode) {
+  make_changeable(at.directory);
   at.directory->modified_ns = kernel_.wall_ns();
+  kernel_.note_change(*at.directory);
+  if (at.inode) kernel_.note_change(*at.inode);
   if (at.inode) --at.inode->link_count;
   at.directory->entries.erase(at.name);
   if (!inode) return;
@@ -302,6 +261,12 @@ void FileTree::set_entry(const Found& at, const InodePtr& inode) {
 
 InodePtr FileTree::create(const Found& at, mode_t mode) {
   InodePtr inode = make(at.directory->place, mode);
+  const std::optional<Owner>& above = at.directory->owner;
+  if (std::optional<Owner>& owner = inode->owner;
+      owner && above && (at.directory->mode & S_ISGID) != 0) {
+    owner->group = above->group;
+    if (inode->is_directory()) inode->mode |= S_ISGID;
+  }
   link(at, inode);
   return inode;
 }
@@ -327,6 +292,7 @@ void FileTree::remove(const Found& at) {
   kernel_.before_change(StepType::kChange, "remove", at);
   kernel_.volume.begin_change(*at.directory);
   require(at.inode->place == at.directory->place, EBUSY);
+  if (at.inode->is_directory()) make_changeable(at.inode);
   require(at.inode->entries.empty(), ENOTEMPTY);
   set_entry(at, nullptr);
   kernel_.volume.record_names({{at.directory, at.name, nullptr}},
@@ -352,6 +318,7 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
   if (replaces) {
     require(from.inode->is_directory() == to.inode->is_directory(),
             to.inode->is_directory() ? EISDIR : ENOTDIR);
+    if (to.inode->is_directory()) make_changeable(to.inode);
     require(to.inode->entries.empty(), ENOTEMPTY);
   }
   kernel_.before_change(StepType::kChange, "rename", from, &to);
@@ -403,6 +370,7 @@ size_t FileTree::write(const InodePtr& file, uint64_t offset, std::string_view b
 void FileTree::resize(const InodePtr& file, uint64_t size) {
   kernel_.before_change(StepType::kChange, size == 0 ? "empty" : "truncate", *file);
   kernel_.volume.begin_change(*file);
+  make_changeable(file);
   file->modified_ns = kernel_.wall_ns();
   file->stored.was_emptied |= size == 0;
   if (size == file->size) return;
@@ -418,6 +386,7 @@ PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
     : OpenFile(open_flags, file),
       seen_error_count(file->stored.error_count - (file->stored.has_unseen_error ? 1 : 0)),
       kernel_(kernel) {
+  if (can_write()) kernel.files.make_changeable(file);
   if (file->is_regular() && (flags & O_PATH) == 0) content = kernel.files.content(*file);
   ++file->open_count;
 }
@@ -438,7 +407,7 @@ std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
   require(content != nullptr, EISDIR);
   if (flags & O_DIRECT) kernel_.volume.drop_clean_pages(inode);
   if (!inode->text) count_max = std::min(count_max, inode->size - std::min(at, inode->size));
-  return content->read(at, count_max);
+  return (inode->data ? inode->data : content)->read(at, count_max);
 }
 
 size_t PlainFile::write_at(uint64_t at, std::string_view bytes) {

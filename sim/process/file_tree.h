@@ -19,13 +19,17 @@ struct Found {
 class FileTree {
  public:
   explicit FileTree(Kernel& kernel) : kernel_(kernel) {}
-  // Makes /data as new, and boots.
+  // Makes the volumes as new, and boots.
   void format_disk();
-  // Makes everything but /data as new.
+  // Makes everything but the volumes as new.
   void boot();
+  // The same from an image, on a machine that stays up. REQUIRES: there are no processes.
+  void begin_container(const ImagePtr& next, const std::string& directory);
+  void note_sync(const Inode& file);
 
   const InodePtr& root() const { return root_; }
-  const InodePtr& data_directory() const { return data_; }
+  const std::map<std::string, InodePtr>& volumes() const { return volumes_; }
+  const Image* image() const;
   // `follows` says what happens if the last part is a link. existing() throws ENOENT.
   Found find(InodePtr from, std::string_view path, bool follows = true);
   InodePtr existing(InodePtr from, std::string_view path, bool follows = true);
@@ -36,6 +40,9 @@ class FileTree {
 
   // These make changes for programs, and tell the volume.
   InodePtr make(Inode::Place place, mode_t mode);  // without a name
+  // Gives what comes from an image a content of its own.
+  void make_changeable(const InodePtr& inode);
+  void require_writable(const Inode& directory) const;
   InodePtr create(const Found& at, mode_t mode);
   void link(const Found& at, const InodePtr& inode);
   void remove(const Found& at);
@@ -56,13 +63,24 @@ class FileTree {
   InodePtr add_real(const InodePtr& directory, const std::string& name, const std::string& path,
                     const std::string& mount);
   std::string bytecode(const Inode& file, std::string bytes);
-  Found make_way(const std::string& path);
-  void add_given_files(bool is_for_disk);
   void set_entry(const Found& at, const InodePtr& inode);
+
+  // ---- file_setup.cpp
+  void copy_to_disk(const ImageEntry& origin, const std::string& real_path, const InodePtr& copy);
+  void make_root();
+  bool is_on_disk(const std::string& path) const;
+  void add_given_files(bool is_for_disk);
+  Found make_way(const std::string& path);
+
+  // ---- image_files.cpp
+  void take_attributes(const ImageEntry& origin, Inode& inode) const;
+  InodePtr add_from_image(const InodePtr& directory, const std::string& name);
+  std::shared_ptr<RealFd> image_content(const std::string& real_path, uint64_t size);
 
   Kernel& kernel_;
   InodePtr root_;
-  InodePtr data_;
+  std::map<std::string, InodePtr> volumes_;
+  std::string synced_in_root_;
   uint64_t inode_count_ = 1;
   uint64_t written_bytes_ = 0;
   std::map<std::string, std::string> real_files_read_;  // the real path for each simulated one
@@ -70,13 +88,14 @@ class FileTree {
       real_hashes_read_;  // of listings and bytecode, as they were shown
 };
 
-// The only user owns all that is writable.
-inline void require_writable(const Inode& directory) {
-  require(directory.place == Inode::Place::kReadOnly || (directory.mode & S_IWUSR) != 0, EACCES);
-}
+inline constexpr const char* kMemoryDirectories[] = {"/tmp", "/var/tmp", "/run", "/dev/shm"};
+
+// Returns "" if there is no such file.
+std::string resolved_real_path(const std::string& path);
 
 // Adds /dev, /proc, /sys, and the files of /etc that describe the machine (system_files.cpp).
 void add_system_files(Kernel& kernel);
+std::string random_uuid(Kernel& kernel);
 
 // Calls `use(offset, bytes)` for each page that is no hole.
 void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::string_view)>& use);

@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/process/image/image.h"
 #include "sim/process/tracee.h"
 
 namespace tally::sim::os {
@@ -21,8 +22,6 @@ struct Inode;
 class OpenFile;
 using InodePtr = std::shared_ptr<Inode>;
 using FilePtr = std::shared_ptr<OpenFile>;
-
-inline constexpr uint32_t kUserId = 1000;  // also the id of the user's group
 
 // The content of a file with holes.
 struct SparseBytes {
@@ -92,6 +91,8 @@ struct Inode {
 
   uint64_t number = 0;
   mode_t mode = 0;
+  std::optional<Owner> owner;  // without one, it belongs to whoever asks
+  bool is_watched = false;     // with inotify
   Place place = Place::kReadOnly;
   uint32_t link_count = 0;
   uint64_t size = 0;
@@ -106,6 +107,7 @@ struct Inode {
   std::string target;                            // of a link
   std::shared_ptr<RealFd> data;                  // of a writable file; this plays the page cache
   std::string real_path;                         // if the real computer has the content
+  const ImageEntry* origin = nullptr;            // while the image has the content
   std::string real_mount;                        // the mounted folder that it lies in, if any
   std::weak_ptr<OpenFile> socket;                // that is bound to this name
   std::function<void(const InodePtr&)> refresh;  // sets `entries` or `target` before each use

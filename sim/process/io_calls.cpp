@@ -162,7 +162,7 @@ int64_t write_all(const Call& call, const FilePtr& file, std::string bytes, int 
       if (count == -EAGAIN) return count;
       if (count == -EPIPE && (send_flags & MSG_NOSIGNAL) == 0) {
         queue_signal(call.kernel, call.process, &call.thread,
-                     signal_info(SIGPIPE, SI_USER, call.process.pid));
+                     signal_info(SIGPIPE, SI_USER, call.process));
       }
       ++call.kernel.moved_count;
       if (count > 0) *done += static_cast<size_t>(count);

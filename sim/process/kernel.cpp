@@ -79,7 +79,7 @@ uint64_t Kernel::file_size_max(uint64_t needed) {
   Process& process = *current->process;
   const uint64_t most = process.limit(RLIMIT_FSIZE).rlim_cur;
   if (needed <= most) return most;
-  queue_signal(*this, process, current, signal_info(SIGXFSZ, SI_USER, process.pid));
+  queue_signal(*this, process, current, signal_info(SIGXFSZ, SI_USER, process));
   throw Errno{EFBIG};
 }
 

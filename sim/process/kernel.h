@@ -15,6 +15,7 @@
 #include "sim/process/processor.h"
 #include "sim/process/runtime.h"
 #include "sim/process/thread_delays.h"
+#include "sim/process/user.h"
 #include "sim/process/volume.h"
 
 namespace tally::sim::os {
@@ -76,6 +77,7 @@ struct Heritage {
   int command = 0;  // the key in Kernel::commands, or 0 for a process of the program
   std::map<int, Descriptor> descriptors;
   InodePtr directory;
+  User user;
   mode_t umask = 022;
   std::array<SignalAction, 65> actions{};
   std::map<int, rlimit> limits;  // those that were set
@@ -100,6 +102,7 @@ struct Process : Heritage {
   int pid = 0;
   int parent = 1;
   int parent_death_signal = 0;
+  bool adopts_orphans = false;
   uint64_t memory_id = 0;  // equal in processes that share their memory
   int64_t cpu_ns = 0;
   bool is_out_of_memory = false;
@@ -209,6 +212,10 @@ struct Kernel {
     if (current != nullptr && current->process->command == 0) ++disk_trouble_count;
   }
 
+  // ---- descriptor_calls.cpp
+  // Counts a lack if inotify would have to tell of a change of this file.
+  void note_change(const Inode& file);
+
   // ---- memory_calls.cpp
   // Call the first before a task maps `data`. Both return null for a file of the real computer.
   MappedFile* note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name = "");
@@ -234,6 +241,8 @@ struct Kernel {
   std::shared_ptr<Process> add_process(const Heritage& heritage);
   Thread& add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task, int tid);
   Process* find_process(int pid) const;
+  // Of a process that is gone, that with which programs start.
+  Owner owner_of(int pid) const;
   Thread* find_thread(int tid) const;
   // The one that has just run, or else the oldest, or null.
   Thread* last_thread_of(const Process& process) const;
@@ -247,6 +256,7 @@ struct Kernel {
   std::shared_ptr<RealFd> clock_file;
   ClockPage* clock = nullptr;
   int64_t origin_ns = 0;  // the monotonic clock at Time()
+  std::string boot_id;
   Volume volume;
   FileTree files;
   ThreadDelays delays{*this};
@@ -296,6 +306,7 @@ struct Kernel {
   std::map<std::string, uint64_t> refusals;
   std::map<std::string, int> refusal_errors;  // of the program, and not of commands
   std::map<std::pair<int, std::string>, uint64_t> refusals_by_command;
+  std::string interpreter;  // that execute() has last looked for
   std::string breakdown;
   std::optional<Stack> stuck_stack;  // of the thread that has caused it
 };
@@ -346,6 +357,7 @@ std::string damage_file(Kernel& kernel, const FileDamage& damage);
 // ---- signals.cpp
 void report_crash(Kernel& kernel, const Process& process, int signal);
 siginfo_t signal_info(int signal, int code, int sender);
+siginfo_t signal_info(int signal, int code, const Process& sender);
 // To the whole process if `thread` is null.
 void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginfo_t& info);
 SignalSet pending_signals(const Thread& thread);

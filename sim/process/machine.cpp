@@ -70,13 +70,19 @@ std::string find_in_path(Kernel& kernel, const InodePtr& directory, const Progra
 
 // `command` is 0 for the program itself.
 void start_program(Kernel& kernel, int command, const ProgramStart& start) {
+  kernel.interpreter.clear();
   if (kernel.processes.empty()) {
     kernel.volume.forget_syncs();
     kernel.mapped_files.clear();
     kernel.inherited_bytes = 0;
+    if (start.image) kernel.files.begin_container(start.image, start.directory);
   }
   const std::shared_ptr<Process> process = kernel.add_process({});
   process->command = command;
+  if (start.image) {
+    const Account& account = start.image->account;
+    process->user = {Ids(account.ids.user), Ids(account.ids.group), account.groups};
+  }
   (command == 0 ? kernel.first_pid : kernel.commands.at(command).first_pid) = process->pid;
   // It leads no group, so that it may call setsid().
   process->group = process->session = command == 0 ? 99 : 98;
@@ -93,6 +99,12 @@ void start_program(Kernel& kernel, int command, const ProgramStart& start) {
           start.arguments, start.environment);
 }
 
+std::string start_error(const Kernel& kernel, const ProgramStart& start, Errno error) {
+  const bool lacks_interpreter = error.value == ENOENT && !kernel.interpreter.empty();
+  return fmt::format("cannot run {}: {}{}", start.arguments.front(), std::strerror(error.value),
+                     lacks_interpreter ? "; it needs " + excerpt(kernel.interpreter) : "");
+}
+
 void save_inode(const Inode& inode, const std::string& path) {
   const std::string what = "write " + path;
   if (inode.place == Inode::Place::kReadOnly) return;
@@ -101,7 +113,7 @@ void save_inode(const Inode& inode, const std::string& path) {
     for (const auto& [name, child] : inode.entries) save_inode(*child, path + "/" + name);
   } else if (inode.is_link()) {
     must(symlink(inode.target.c_str(), path.c_str()), what);
-  } else if (inode.is_regular()) {
+  } else if (inode.data) {
     const RealFd file(
         must(open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644), what));
     for_each_page(*inode.data, [&](uint64_t at, std::string_view page) { file.write(at, page); });
@@ -136,6 +148,8 @@ Machine::Machine(MachineOptions options)
   } catch (const os::Errno& error) {
     kernel_->breakdown =
         fmt::format("the given files cannot be made: {}", std::strerror(error.value));
+  } catch (const os::Breakdown& failure) {
+    kernel_->breakdown = failure.text;
   }
 }
 
@@ -151,7 +165,7 @@ std::string Machine::start(const ProgramStart& start) {
     if (kernel_->breakdown.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {
     kill();
-    return fmt::format("cannot run {}: {}", start.arguments.front(), std::strerror(error.value));
+    return os::start_error(*kernel_, start, error);
   } catch (const os::Breakdown& failure) {
     kernel_->breakdown = failure.text;
     kill();
@@ -167,8 +181,7 @@ int Machine::start_command(const ProgramStart& start,
   try {
     if (kernel_->breakdown.empty()) os::start_program(*kernel_, number, start);
   } catch (const os::Errno& error) {
-    command.on_line(
-        fmt::format("cannot run {}: {}", start.arguments.front(), std::strerror(error.value)));
+    command.on_line(os::start_error(*kernel_, start, error));
     command.exit = ProgramExit{.code = 127};
     kernel_->end_all(number);
   } catch (const os::Breakdown& failure) {
@@ -328,7 +341,8 @@ std::map<std::string, uint64_t> Machine::inputs() const {
 
 std::optional<std::string> Machine::read_file(const std::string& path) const {
   try {
-    const os::InodePtr file = kernel_->files.existing(kernel_->files.data_directory(), path);
+    const os::InodePtr file = kernel_->files.existing(
+        kernel_->files.root(), path.starts_with('/') ? path : "/data/" + path);
     if (!file->is_regular()) return std::nullopt;
     return kernel_->files.content(*file)->read(0, file->size);
   } catch (const os::Errno&) {
@@ -341,8 +355,13 @@ std::string Machine::save_files(const std::string& folder) const {
   std::filesystem::create_directories(folder, error);
   if (error) return fmt::format("cannot make {}: {}", folder, error.message());
   try {
-    for (const char* name : {"data", "tmp"}) {
-      os::save_inode(*kernel_->files.root()->entries.at(name), folder + "/" + name);
+    std::map<std::string, os::InodePtr> tops = kernel_->files.volumes();
+    if (const os::InodePtr& root = kernel_->files.root(); root && root->entries.contains("tmp"))
+      tops["/tmp"] = root->entries.at("tmp");
+    for (const auto& [path, top] : tops) {
+      if (path.starts_with("/tmp/")) continue;
+      std::filesystem::create_directories(folder + path.substr(0, path.rfind('/')), error);
+      os::save_inode(*top, folder + path);
     }
     return {};
   } catch (const os::Breakdown& failure) {

@@ -3,7 +3,8 @@
 // this folder explains how.
 //
 // Programs can write to /data, which is on the disk, and to /tmp, /var/tmp, /run and /dev/shm,
-// which a power loss empties. They can read the other files of the real computer.
+// which a power loss empties. They can read the other files of the real computer. With an image,
+// they have its files instead, and "/data" in this folder stands for all of its volumes.
 //
 // Use a Machine from one thread only. While it has programs, that thread is bound to one processor,
 // and must not wait for children that it has not made itself.
@@ -19,6 +20,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/process/image/image.h"
 #include "sim/world/scene.h"
 #include "sim/world/step.h"
 
@@ -103,6 +105,9 @@ struct MachineOptions {
   int64_t epoch_s = 1'893'456'000;            // the wall clock at Time(): 2030-01-01
   // Up to four addresses of instructions, before which a thread lets others run.
   std::vector<uint64_t> yield_points{};
+  ImagePtr image{};  // null: the files of the real computer
+  // Where the disk appears. None lies within another. With a `disk`, there must be one.
+  std::vector<std::string> volumes = {"/data"};
   // Real files and folders (the values) that programs can read under other absolute paths (the
   // keys), also below /tmp. Their real place, owner and times stay hidden.
   std::map<std::string, std::string> mounts{};
@@ -135,6 +140,8 @@ struct ProgramStart {
   std::vector<std::string> arguments{};
   std::vector<std::string> environment{};  // NAME=VALUE; nothing is inherited
   std::string directory = "/data";
+  // If nothing else runs, the machine gets a fresh root from this. The program runs as its user.
+  ImagePtr image{};
 };
 
 struct ProgramExit {

@@ -150,7 +150,9 @@ int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
   if (command != IPC_STAT) call.kernel.lack(fmt::format("shmctl {}", command), EINVAL);
   shmid_ds facts;
   std::memset(&facts, 0, sizeof facts);
-  facts.shm_perm.uid = facts.shm_perm.gid = facts.shm_perm.cuid = facts.shm_perm.cgid = kUserId;
+  const Owner owner = call.process.user.owner_of(*segment.file);
+  facts.shm_perm.uid = facts.shm_perm.cuid = owner.user;
+  facts.shm_perm.gid = facts.shm_perm.cgid = owner.group;
   facts.shm_segsz = segment.file->size;
   const uint64_t number = segment.file->data->inode_number();
   for (const auto& thread : call.kernel.threads) {

@@ -1,5 +1,6 @@
 // The calls that open, list, make, move and remove names.
 #include <dirent.h>
+#include <unistd.h>
 
 #include <cstdio>
 
@@ -49,7 +50,7 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
     require(inode->is_regular() || inode->is_directory(), inode->is_link() ? ELOOP : ENXIO);
     require(inode->is_regular() || (!writes && (flags & O_CREAT) == 0), EISDIR);
     require(!writes || inode->place != Inode::Place::kReadOnly, EROFS);
-    require((inode->mode & (writes ? S_IWUSR : S_IRUSR)) != 0, EACCES);
+    require(call.process.user.may(*inode, writes ? W_OK : R_OK), EACCES);
     if (flags & O_TRUNC) files.resize(inode, 0);
   }
   return call.process.add(std::make_shared<PlainFile>(call.kernel, kept_flags, inode),
@@ -136,7 +137,7 @@ int sys_unlinkat(const Call& call, int directory, Text path, int flags) {
   const bool wants_directory = (flags & AT_REMOVEDIR) != 0;
   require(at.inode->is_directory() == wants_directory, wants_directory ? ENOTDIR : EISDIR);
   require(at.name != "." && at.name != "..", EINVAL);
-  require_writable(*at.directory);
+  call.kernel.files.require_writable(*at.directory);
   call.kernel.files.remove(at);
   return 0;
 }

@@ -142,6 +142,7 @@ int64_t sys_waitid(const Call& call, int kind, int id, Address out, int options)
   return wait_for_child(call, pid, options, [=](int child, int status) {
     require(child != 0 || !fails_soon, EAGAIN);
     siginfo_t info = signal_info(SIGCHLD, WIFEXITED(status) ? CLD_EXITED : CLD_KILLED, child);
+    info.si_uid = call.kernel.owner_of(child).user;
     info.si_status = WEXITSTATUS(status) | WTERMSIG(status);
     return call.give(out, child == 0 ? signal_info(0, 0, 0) : info);
   });
@@ -163,7 +164,7 @@ int sys_pidfd_send_signal(const Call& call, int number, int signal, Address info
   Process& process = named_process(call, call.file<ProcessFile>(number, EBADF)->pid);
   queue_signal(
       call.kernel, process, nullptr,
-      info != 0 ? call.task.get<siginfo_t>(info) : signal_info(signal, SI_USER, call.process.pid));
+      info != 0 ? call.task.get<siginfo_t>(info) : signal_info(signal, SI_USER, call.process));
   return 0;
 }
 
@@ -188,6 +189,7 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
 int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
   constexpr int kSetVma = 0x53564d41;
   constexpr int kGetAuxv = 0x41555856;
+  User& user = call.process.user;
   switch (option) {
     case PR_SET_NAME: call.thread.name = call.task.read_text(value).substr(0, 15); return 0;
     case PR_GET_NAME: call.task.write(value, call.thread.name + '\0'); return 0;
@@ -199,13 +201,24 @@ int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
       require(call.kernel.options.on_sdk_line != nullptr, EINVAL);
       call.kernel.options.on_sdk_line(call.task.read(value, size));
       return 0;
+    case PR_GET_PDEATHSIG: return call.give(value, call.process.parent_death_signal);
+    case PR_SET_CHILD_SUBREAPER: call.process.adopts_orphans = value != 0; return 0;
+    case PR_GET_CHILD_SUBREAPER: return call.give(value, int{call.process.adopts_orphans});
+    case PR_SET_KEEPCAPS:
+      if (user.uid.effective == 0) user.keeps_capabilities = value != 0;
+      return 0;
+    case PR_GET_KEEPCAPS: return int{user.keeps_capabilities};
+    case PR_CAPBSET_DROP:
+    case PR_SET_SECUREBITS: return user.is_privileged() ? 0 : -EPERM;
+    case PR_CAP_AMBIENT:
+      require(size <= 40, EINVAL);
+      return value == PR_CAP_AMBIENT_RAISE && !user.is_privileged() ? -EPERM : 0;
     case PR_GET_DUMPABLE: return 1;
     case PR_CAPBSET_READ: return value <= 40 ? 1 : -EINVAL;
     case PR_GET_SECUREBITS:
     case PR_GET_NO_NEW_PRIVS:
     case PR_GET_THP_DISABLE:
     case PR_SET_DUMPABLE:
-    case PR_SET_KEEPCAPS:
     case PR_SET_NO_NEW_PRIVS:
     case PR_SET_PTRACER:
     case PR_SET_THP_DISABLE:
@@ -213,7 +226,6 @@ int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
     // A kernel can be built without these.
     case PR_GET_SECCOMP:
     case PR_SET_SECCOMP:
-    case PR_CAP_AMBIENT:
     case kGetAuxv:
     case kSetVma: return -EINVAL;
     default: call.kernel.lack(fmt::format("prctl {}", option), EINVAL);

@@ -62,6 +62,11 @@ Process* Kernel::find_process(int pid) const {
   return found == processes.end() ? nullptr : found->second.get();
 }
 
+Owner Kernel::owner_of(int pid) const {
+  if (const Process* process = find_process(pid)) return process->user.owner();
+  return options.image ? options.image->account.ids : User().owner();
+}
+
 Thread* Kernel::find_thread(int tid) const {
   for (const auto& thread : threads) {
     if (thread->task && thread->tid == tid) return thread.get();
@@ -99,9 +104,13 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   process.timers.clear();
   process.aio_contexts.clear();
   process.exit_status = status;
+  Process* adopter = find_process(process.parent);
+  while (adopter != nullptr && !adopter->adopts_orphans) adopter = find_process(adopter->parent);
   for (const auto& [pid, child] : processes) {
     if (child->parent != process.pid) continue;
-    child->parent = 1;
+    child->parent = adopter != nullptr ? adopter->pid : 1;
+    if (adopter != nullptr && child->exit_status)
+      queue_signal(*this, *adopter, nullptr, signal_info(SIGCHLD, CLD_EXITED, *child));
     queue_signal(*this, *child, nullptr, signal_info(child->parent_death_signal, SI_USER, 0));
     if (process.parent == 1 && process.command == 0) {
       queue_signal(*this, *child, nullptr, signal_info(stop_signal, SI_USER, 1));
@@ -109,7 +118,7 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   }
   const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
   if (Process* parent = find_process(process.parent)) {
-    siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process.pid);
+    siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process);
     info.si_status = how.code | how.signal;
     queue_signal(*this, *parent, nullptr, info);
     const SignalAction& action = parent->actions[SIGCHLD];

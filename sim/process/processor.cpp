@@ -1,7 +1,5 @@
 #include "sim/process/processor.h"
 
-#include <cpuid.h>
-
 #include <algorithm>
 #include <map>
 
@@ -10,29 +8,6 @@
 
 namespace tally::sim::os {
 namespace {
-
-using CpuidAnswer = std::array<uint32_t, 4>;
-
-// The real answer, without sources of chance, and without the number of the core.
-CpuidAnswer cpuid_answer(uint32_t leaf, uint32_t subleaf) {
-  static std::map<std::pair<uint32_t, uint32_t>, CpuidAnswer> known;  // a virtual machine is slow
-  const auto [place, is_new] = known.try_emplace({leaf, subleaf});
-  if (!is_new) return place->second;
-  uint32_t a = 0, b = 0, c = 0, d = 0;
-  __cpuid_count(leaf, subleaf, a, b, c, d);
-  if (leaf == 1) {
-    b &= 0x00ff'ffff;
-    c &= ~uint32_t{bit_RDRND};
-  } else if (leaf == 7 && subleaf == 0) {
-    b &= ~uint32_t{bit_RDSEED | bit_HLE | bit_RTM};
-    c &= ~uint32_t{bit_RDPID | bit_WAITPKG};
-  } else if (leaf == 0xb || leaf == 0x1f || leaf == 0x8000'0026) {
-    d = 0;
-  } else if (leaf == 0x1a || leaf == 0x8000'001e) {
-    a = b = c = 0;
-  }
-  return place->second = {a, b, c, d};
-}
 
 // Returns nullopt if there is too much memory to compare.
 std::optional<uint64_t> memory_hash(const Tracee& task) {
@@ -60,14 +35,6 @@ std::optional<uint64_t> memory_hash(const Tracee& task) {
 
 uint64_t hash_bytes(std::string_view bytes, uint64_t seed) {
   return XXH64(bytes.data(), bytes.size(), seed);
-}
-
-uint64_t processor_hash() {
-  uint64_t hash = 0;
-  for (const uint32_t leaf : {0U, 1U, 7U, 0xdU, 0x8000'0001U}) {
-    hash = hash_bytes(bytes_of(cpuid_answer(leaf, 0)), hash);
-  }
-  return hash;
 }
 
 Instruction emulate_instruction(Tracee& task, uint64_t next_bytes, int64_t now_ns) {

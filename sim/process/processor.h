@@ -11,6 +11,8 @@ namespace tally::sim::os {
 // If the task has faulted at CPUID, RDTSC or RDTSCP, executes this for it and says which it was.
 enum class Instruction : uint8_t { kOther, kCpuid, kTimeStamp };
 Instruction emulate_instruction(Tracee& task, uint64_t next_bytes, int64_t now_ns);
+using CpuidAnswer = std::array<uint32_t, 4>;
+CpuidAnswer cpuid_answer(uint32_t leaf, uint32_t subleaf);
 // A hash of the model and the features that programs see.
 uint64_t processor_hash();
 

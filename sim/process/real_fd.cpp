@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/mman.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -58,6 +59,14 @@ uint64_t RealFd::inode_number() const {
   struct stat facts {};
   must(fstat(number_, &facts), "look at a file");
   return facts.st_ino;
+}
+
+RealFd RealFd::copy_in_memory(uint64_t count) const {
+  RealFd copy = in_memory();
+  for (off_t at = 0; must(sendfile(copy.number_, number_, &at, count - static_cast<uint64_t>(at)),
+                          "copy a file") > 0;)
+    continue;
+  return copy;
 }
 
 void RealFd::borrow_all() { ++current_generation; }

@@ -43,6 +43,8 @@ class RealFd {
   // Returns what ftruncate() does.
   int resize(uint64_t size) const;
   uint64_t inode_number() const;
+  // Of at most the first `count` bytes.
+  RealFd copy_in_memory(uint64_t count) const;
 
   // A fork of the simulator must leave the files in memory to its parent. It calls this, and each
   // of them is then copied before it first changes.

@@ -7,7 +7,9 @@ namespace tally::sim::os {
 void add_sdk_files(Kernel& kernel) {
   if (!kernel.options.on_sdk_line) return;
   FileTree& files = kernel.files;
-  files.create(files.find(files.root(), kSdkDirectory), S_IFDIR | 0777);
+  files.add(std::string(kSdkDirectory), S_IFDIR | 0777)->place = Inode::Place::kMemory;
+  // All users of an image write to one file.
+  if (files.image() != nullptr) files.create(files.find(files.root(), kSdkOutput), S_IFREG | 0666);
   const InodePtr library = files.add("/usr/lib/libvoidstar.so", S_IFREG | 0755);
   library->size = voidstar_library().size();
   library->text = [&kernel] {

@@ -143,13 +143,13 @@ void add_signal_calls(CallTable& table) {
     return call.wait({});
   });
   table.add("kill", [](const Call& call, int pid, int signal) {
-    return signal_processes(call, pid, signal_info(signal, SI_USER, call.process.pid));
+    return signal_processes(call, pid, signal_info(signal, SI_USER, call.process));
   });
   table.add("tkill", [](const Call& call, int tid, int signal) {
-    return signal_thread(call, 0, tid, signal_info(signal, SI_TKILL, call.process.pid));
+    return signal_thread(call, 0, tid, signal_info(signal, SI_TKILL, call.process));
   });
   table.add("tgkill", [](const Call& call, int pid, int tid, int signal) {
-    return signal_thread(call, pid, tid, signal_info(signal, SI_TKILL, call.process.pid));
+    return signal_thread(call, pid, tid, signal_info(signal, SI_TKILL, call.process));
   });
   table.add("rt_sigqueueinfo", [](const Call& call, int pid, int signal, Address info) {
     return signal_processes(call, pid, given_info(call, signal, info));

@@ -128,13 +128,18 @@ void report_crash(Kernel& kernel, const Process& process, int signal) {
   if (!crash.is_of_command && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
 }
 
+siginfo_t signal_info(int signal, int code, const Process& sender) {
+  siginfo_t info = signal_info(signal, code, sender.pid);
+  info.si_uid = sender.user.uid.real;
+  return info;
+}
+
 siginfo_t signal_info(int signal, int code, int sender) {
   siginfo_t info;
   std::memset(&info, 0, sizeof info);
   info.si_signo = signal;
   info.si_code = code;
   info.si_pid = sender;
-  if (sender != 0) info.si_uid = kUserId;
   return info;
 }
 

@@ -76,7 +76,8 @@ std::string Sockets::table(int kind) const {
         "1 "
         "0000000000000000 100 0 0 10 0\n",
         row++, htonl(one->local.ip), one->local.port, htonl(peer.ip), peer.port, state,
-        one->unsent_bytes(), one->readable_bytes(), kUserId, 0, kernel_.inode_number(*one));
+        one->unsent_bytes(), one->readable_bytes(), kernel_.owner_of(one->owner_pid).user, 0,
+        kernel_.inode_number(*one));
   }
   return text;
 }

@@ -224,7 +224,9 @@ std::string Socket::option_bytes(int level, int name) {
         if (family != AF_INET) return text_of(0);
         return text_of(int{has_connections() ? IPPROTO_TCP : IPPROTO_UDP});
       case SO_ACCEPTCONN: return text_of(int{is_listening});
-      case SO_PEERCRED: return text_of(ucred{peer_pid, kUserId, kUserId});
+      case SO_PEERCRED:
+        return text_of(
+            ucred{peer_pid, kernel_.owner_of(peer_pid).user, kernel_.owner_of(peer_pid).group});
       case SO_LINGER: return text_of(linger{});
       case SO_RCVTIMEO:
       case SO_SNDTIMEO: return text_of(timeval{});

@@ -41,11 +41,27 @@ void add_devices(Kernel& kernel) {
   }
 }
 
-constexpr std::string_view kMounts =
-    "/dev/root / ext4 ro 0 0\n/dev/sda /data ext4 rw 0 0\ntmpfs /tmp tmpfs rw 0 0\n";
-constexpr std::string_view kMountInfo =
-    "1 1 0:1 / / ro - ext4 /dev/root ro\n2 1 0:3 / /data rw - ext4 /dev/sda rw\n"
-    "3 1 0:2 / /tmp rw - tmpfs tmpfs rw\n";
+// `format` gets the number of each mount, that of its device, its path, rights, type and source.
+std::string mounts_text(const Kernel& kernel, std::string_view format) {
+  std::string text;
+  int count = 0;
+  const auto add = [&](Inode::Place place, std::string_view path, const char* type,
+                       const char* source) {
+    text += fmt::format(fmt::runtime(format), ++count, static_cast<int>(place), path,
+                        place == Inode::Place::kReadOnly ? "ro" : "rw", type, source);
+  };
+  add(kernel.files.root()->place, "/", "ext4", "/dev/root");
+  for (const std::string& path : kernel.options.volumes)
+    add(Inode::Place::kDisk, path, "ext4", "/dev/sda");
+  if (!kernel.options.image) add(Inode::Place::kMemory, "/tmp", "tmpfs", "tmpfs");
+  return text;
+}
+constexpr std::string_view kMounts = "{5} {2} {4} {3} 0 0\n";
+constexpr std::string_view kMountInfo = "{0} 1 0:{1} / {2} {3} - {4} {5} {3}\n";
+
+std::string ids_text(const Ids& ids) {
+  return fmt::format("{0}\t{1}\t{2}\t{1}", ids.real, ids.effective, ids.saved);
+}
 
 std::vector<const Thread*> threads_of(const Kernel& kernel, int pid) {
   std::vector<const Thread*> found;
@@ -93,8 +109,8 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid) 
   add("comm", first.name + "\n");
   add("auxv", process.auxiliary_vector);
   add("cgroup", "0::/\n");
-  add("mounts", kMounts);
-  add("mountinfo", kMountInfo);
+  add("mounts", mounts_text(kernel, kMounts));
+  add("mountinfo", mounts_text(kernel, kMountInfo));
   add("statm", "16384 4096 0 0 0 0 0\n");
   add("stat",
       fmt::format("{} ({}) R {} {} {} 0 -1 0 0 0 0 0 {} 0 0 0 20 0 {} 0 0 67108864 4096 0 0 0 {} "
@@ -102,9 +118,10 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid) 
                   pid, first.name, process.parent, process.group, process.session,
                   process.cpu_ns / 10'000'000, threads.size(), process.stack_address));
   add("status", fmt::format("Name:\t{0}\nState:\tR (running)\nTgid:\t{1}\nPid:\t{1}\nPPid:\t{2}\n"
-                            "TracerPid:\t0\nUid:\t{3}\t{3}\t{3}\t{3}\nGid:\t{3}\t{3}\t{3}\t{3}\n"
+                            "TracerPid:\t0\nUid:\t{3}\nGid:\t{5}\n"
                             "VmSize:\t65536 kB\nVmRSS:\t16384 kB\nThreads:\t{4}\n",
-                            first.name, pid, process.parent, kUserId, threads.size()));
+                            first.name, pid, process.parent, ids_text(process.user.uid),
+                            threads.size(), ids_text(process.user.gid)));
   files.add(directory, "maps", S_IFREG | 0444)->text = [&kernel, pid] {
     const std::vector<const Thread*> now = threads_of(kernel, pid);
     return now.empty() ? "" : maps_text(*now.front()->task);
@@ -180,7 +197,7 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       {"/proc/stat",
        fmt::format("{}btime {}\n", statistics, kernel.clock->wall_offset_ns / kSecondNs)},
       {"/proc/loadavg", "0.00 0.00 0.00 1/1 1\n"},
-      {"/proc/mounts", std::string(kMounts)},
+      {"/proc/mounts", mounts_text(kernel, kMounts)},
       {"/proc/meminfo",
        fmt::format("MemTotal: {0} kB\nMemFree: {1} kB\nMemAvailable: {1} kB\nBuffers: 0 kB\n"
                    "Cached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\n",
@@ -188,6 +205,7 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       {"/proc/version", fmt::format("Linux version {}\n", kKernelRelease)},
       {"/proc/sys/kernel/osrelease", fmt::format("{}\n", kKernelRelease)},
       {"/proc/sys/kernel/hostname", kernel.host_name() + "\n"},
+      {"/proc/sys/kernel/cap_last_cap", "40\n"},
       {"/proc/sys/net/core/somaxconn", "4096\n"},
       {"/proc/sys/fs/aio-max-nr", "65536\n"},
       {"/proc/sys/fs/aio-nr", "0\n"},
@@ -199,6 +217,8 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
   };
 }
 
+}  // namespace
+
 std::string random_uuid(Kernel& kernel) {
   std::string text;
   for (const char byte : kernel.random_bytes(16))
@@ -207,8 +227,6 @@ std::string random_uuid(Kernel& kernel) {
   return text + "\n";
 }
 
-}  // namespace
-
 void add_system_files(Kernel& kernel) {
   FileTree& files = kernel.files;
   files.add("/dev", S_IFDIR | 0755);
@@ -216,9 +234,15 @@ void add_system_files(Kernel& kernel) {
   const InodePtr proc = files.add("/proc", S_IFDIR | 0555);
   add_devices(kernel);
   std::map<std::string, std::string> texts = fixed_texts(kernel);
-  texts["/proc/sys/kernel/random/boot_id"] = random_uuid(kernel);
+  texts["/proc/sys/kernel/random/boot_id"] = kernel.boot_id;
   for (const auto& [path, text] : texts) {
-    const InodePtr file = files.add(path, S_IFREG | 0444);
+    // Of an image's /etc, a container replaces only these, which stay writable.
+    const bool is_in_image = files.image() != nullptr && path.starts_with("/etc/");
+    if (is_in_image && path != "/etc/hosts" && path != "/etc/hostname" &&
+        path != "/etc/resolv.conf")
+      continue;
+    const InodePtr file = files.add(path, S_IFREG | (is_in_image ? 0644 : 0444));
+    if (is_in_image) file->place = Inode::Place::kMemory;
     file->size = text.size();
     file->text = [copy = text] { return copy; };
   }

@@ -69,6 +69,11 @@ uint64_t must_succeed(int64_t result, std::string_view what) {
 
 }  // namespace
 
+std::map<uint64_t, std::string>& copied_programs() {
+  static std::map<uint64_t, std::string> all;
+  return all;
+}
+
 // ---- Life
 
 Tracee::Tracee(pid_t pid) : pid_(pid) { add_task(pid); }
@@ -139,7 +144,8 @@ void Tracee::take_over_beside(Tracee& first) {
   begin_life();
 }
 
-void Tracee::exec(const RealFd& program, const std::vector<std::string>& arguments,
+void Tracee::exec(const RealFd& program, const RealFd* loader,
+                  const std::vector<std::string>& arguments,
                   const std::vector<std::string>& environment, const RealFd& clock_page) {
   const uint64_t texts_address = kScratchAddress + 8 * (arguments.size() + environment.size() + 2);
   std::string pointers;
@@ -154,6 +160,7 @@ void Tracee::exec(const RealFd& program, const std::vector<std::string>& argumen
   require(texts_address + texts.size() <= kRuntimeEnd, E2BIG);
   // With a descriptor, the real path does not reach the new stack, where it would shift addresses.
   const uint64_t file = open(program, O_RDONLY);
+  if (loader != nullptr) open(*loader, O_RDONLY);
   write(kScratchAddress, pointers + texts);
   // After a success, Linux sends the SIGTRAP that the gate would have raised.
   const int64_t result =
@@ -161,6 +168,7 @@ void Tracee::exec(const RealFd& program, const std::vector<std::string>& argumen
                             kScratchAddress + 8 * (arguments.size() + 1), AT_EMPTY_PATH});
   if (result < 0) {
     inject(SYS_close, {file});
+    if (loader != nullptr) inject(SYS_close, {file + 1});
     throw Errno{static_cast<int>(-result)};
   }
   install_runtime();
@@ -402,6 +410,9 @@ std::vector<Mapping> Tracee::mappings(bool with_flags) const {
     fields >> std::hex >> one.begin >> dash >> one.end >> one.permissions >> one.offset >> device >>
         std::dec >> one.inode >> std::ws;
     std::getline(fields, one.name);
+    const auto original = copied_programs().find(one.inode);
+    if (original != copied_programs().end() && one.name.starts_with("/memfd:"))
+      one.name = original->second;
   }
   return all;
 }

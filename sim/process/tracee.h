@@ -10,6 +10,7 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -71,7 +72,9 @@ class Tracee {
   void take_over(pid_t parked);
   void take_over_beside(Tracee& first);
   // Replaces the memory by the ELF file `program`, with our runtime (runtime.h) beside it.
-  void exec(const RealFd& program, const std::vector<std::string>& arguments,
+  // Meanwhile, the task has `loader`, unless that is null, at kLoaderPath.
+  static constexpr std::string_view kLoaderPath = "/proc/self/fd/1";
+  void exec(const RealFd& program, const RealFd* loader, const std::vector<std::string>& arguments,
             const std::vector<std::string>& environment, const RealFd& clock_page);
   // Executes mmap() with a file of the simulator in place of the fifth argument.
   int64_t map(const RealFd& file, bool is_writable, Arguments arguments);
@@ -145,5 +148,9 @@ template <class T>
 std::string_view bytes_of(const T& value) {
   return {reinterpret_cast<const char*>(&value), sizeof value};
 }
+
+// The real paths of the programs that run as copies in memory, by the inodes of these. Mappings
+// name the originals.
+std::map<uint64_t, std::string>& copied_programs();
 
 }  // namespace tally::sim::os

@@ -117,6 +117,7 @@ std::vector<InodePtr> Volume::files() const {
 
 void Volume::begin_change(const Inode& inode) {
   require(inode.place != Inode::Place::kReadOnly, EROFS);
+  kernel_.note_change(inode);
   if (!holds(inode) || is_preparing_) return;
   require(disk_->pass_point(DiskPoint::kBeforeWrite, inode.name), EIO);
 }
@@ -215,8 +216,10 @@ void Volume::commit_journal(uint64_t last_ordinal) {
 }
 
 Volume::SyncResult Volume::begin_sync(const InodePtr& inode, SyncScope scope) {
+  if (inode) kernel_.files.note_sync(*inode);
   if (inode ? !holds(*inode) : !disk_) return std::make_shared<std::optional<int>>(0);
-  kernel_.before_change(StepType::kSync, "sync", inode ? *inode : *kernel_.files.data_directory());
+  kernel_.before_change(StepType::kSync, "sync",
+                        inode ? *inode : *kernel_.files.volumes().begin()->second);
   std::vector<InodePtr> synced = inode ? std::vector{inode} : files();
   for (const InodePtr& file : synced) find_mapped_writes(file);
   uint64_t journal_ordinal = ordinal_;
@@ -408,7 +411,7 @@ void Volume::lose_power(DiskLosses& losses) {
     }
     kernel_.observer().on_lost(paths, "the power loss undoes " + entry.text);
   }
-  restore_directory(kernel_.files.data_directory());
+  for (const auto& [path, top] : kernel_.files.volumes()) restore_directory(top);
   for (const InodePtr& file : files()) {
     Stored& stored = file->stored;
     if (!std::exchange(stored.has_failed_sync, false) && stored.unsynced.empty()) continue;

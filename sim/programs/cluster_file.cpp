@@ -13,6 +13,7 @@
 #include "sim/plan/text_format.h"
 #include "sim/programs/cluster.pb.h"
 #include "sim/programs/command_text.h"
+#include "sim/programs/field_reader.h"
 #include "sim/programs/list_append.h"
 #include "sim/programs/real_files.h"
 #include "sim/programs/watches.h"
@@ -22,9 +23,8 @@
 namespace tally::sim {
 namespace {
 
-// The limits of the parameters `nodes` and `workload.clients`.
+// The limit of the parameter `nodes`.
 constexpr int64_t kProgramNodesMax = 9;
-constexpr int64_t kProgramClientsMax = 64;
 
 constexpr FaultKind kProgramFaults[] = {
     PARTITION,  ISOLATE_LEADER, ONE_WAY,       BRIDGE,        RING,       FLAP,
@@ -35,17 +35,10 @@ constexpr FaultKind kProgramFaults[] = {
 // Few servers promise to survive these, so a file must list them.
 constexpr FaultKind kProgramDamage[] = {BIT_ROT, CUT_FILE, WIPE};
 
-// Keeps the first error and goes on, so that the steps need not check for one. A `field` is a path
-// such as "nodes[0].run".
-class ClusterReader {
+// Reads what is not about one machine.
+class ClusterReader : public FieldReader {
  public:
-  ClusterReader(const std::string& path, const ClusterFile& file, const FieldLocations& locations,
-                ClusterSetup& setup)
-      : path_(path),
-        file_(file),
-        locations_(locations),
-        real_(path, print_text(file)),
-        setup_(setup) {}
+  using FieldReader::FieldReader;
 
   std::string read() {
     count_nodes();
@@ -53,44 +46,19 @@ class ClusterReader {
     read_times();
     check_actions();
     read_faults();
-    list_nodes();
-    for (size_t number = 0; number < kinds_.size(); ++number) read_node(number);
     read_consistency();
-    read_clients();
-    read_setup();
-    read_check();
+    error_ = read_machines(*this);
     read_model();
     read_isolation();
     if (error_.empty()) read_requests();
     read_admissions();
     read_known_failures();
     setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
-    setup_.mounts = real_.mounts();
-    setup_.warnings.insert(real_.warnings().begin(), real_.warnings().end());
     return error_;
   }
 
  private:
   using Shape = ClientModel::Shape;
-
-  void refuse(const std::string& field, const std::string& reason) {
-    if (!error_.empty() || reason.empty()) return;
-    std::string place = locations_.of(field);
-    // Only the first item of a list in brackets has a position.
-    if (place.empty()) place = locations_.of(field.substr(0, field.rfind('[')));
-    error_ = (place.empty() ? path_ + ": " : place) + reason;
-  }
-
-  void warn(const std::string& field, const std::string& text) {
-    setup_.warnings.insert(locations_.of(field) + text);
-  }
-
-  int64_t within(const std::string& field, int64_t value, int64_t low, int64_t high) {
-    if (value >= low && value <= high) return value;
-    refuse(field, fmt::format("{} is {}; it must lie within {} .. {}",
-                              field.substr(field.rfind('.') + 1), value, low, high));
-    return low;
-  }
 
   void count_nodes() {
     if (file_.nodes().empty()) {
@@ -99,7 +67,8 @@ class ClusterReader {
     for (int kind = 0; kind < file_.nodes_size(); ++kind) {
       const std::string field = fmt::format("nodes[{}]", kind);
       if (!file_.nodes(kind).has_count()) refuse(field, "these nodes need a `count`");
-      if (!file_.nodes(kind).has_run()) refuse(field, "these nodes need a command in `run`");
+      if (!file_.nodes(kind).has_run() && !file_.nodes(kind).has_image())
+        refuse(field, "these nodes need a command in `run`, or an `image`");
       const int64_t count =
           within(field + ".count", file_.nodes(kind).count(), 1, kProgramNodesMax);
       kinds_.insert(kinds_.end(), static_cast<size_t>(count), kind);
@@ -270,7 +239,7 @@ class ClusterReader {
                                              : " and one or more of: ",
                          fmt::join(all, ", ")));
     }
-    if (needs_watches && !file_.clients().has_run())
+    if (needs_watches && !has_client_program())
       refuse("model", "the built-in client has no watches; give `clients` a command in `run`");
   }
 
@@ -292,9 +261,6 @@ class ClusterReader {
       refuse("consistency", excerpt(file_.consistency()) +
                                 " is no consistency; choose among linearizable, eventual");
     }
-    if (!setup_.data_nodes.empty()) return;
-    refuse("nodes", "some nodes must have data");
-    setup_.data_nodes = {0};
   }
 
   void read_admissions() {
@@ -338,13 +304,6 @@ class ClusterReader {
     if (std::ranges::count(judged, rule) > 0 || !seems_built_in) return;
     warn(field, fmt::format("{} is no built-in rule that this file can admit{}{}", excerpt(rule),
                             judged.empty() ? "" : "; those are: ", fmt::join(judged, "; ")));
-  }
-
-  std::string part_of_line(const std::string& field, const char* name, std::string text) {
-    if (trimmed(text).empty() || text.find('\n') != std::string::npos) {
-      refuse(field, fmt::format("{} must be a part of one line", name));
-    }
-    return text;
   }
 
   void read_known_failures() {
@@ -408,273 +367,6 @@ class ClusterReader {
     if (std::ranges::max(setup_.requests, {}, &RequestTemplate::weight).weight == 0)
       refuse("request[0]", "some request needs a `weight` above 0");
   }
-
-  // Sets the placeholders that are the same on all machines.
-  void list_nodes() {
-    values_["here"] = real_.here();
-    for (uint32_t number = 0; number < kinds_.size(); ++number) {
-      add_to_list(values_["ips"], ",", machine_ip(number));
-      values_[fmt::format("ip{}", number + 1)] = machine_ip(number);
-    }
-    std::string peers;
-    for (size_t number = 0; number < kinds_.size(); ++number) {
-      enter_machine(number, number + 1);
-      const int kind = kinds_[number];
-      add_to_list(peers, ",",
-                  filled(fmt::format("nodes[{}].peer", kind), file_.nodes(kind).peer()));
-    }
-    if (!peers.empty()) values_["peers"] = peers;
-  }
-
-  void enter_machine(size_t number, size_t id) {
-    values_["id"] = std::to_string(id);
-    values_["ip"] = machine_ip(static_cast<uint32_t>(number));
-    values_["name"] = machine_name(number, kinds_.size());
-    if (number >= kinds_.size()) values_["node"] = machine_ip(setup_.node_of_client(id));
-  }
-
-  void warn_of_capitals(const std::string& field, const std::string& text,
-                        const Placeholders& values) {
-    for (const std::string& name : placeholders_in_capitals(text, values)) {
-      warn(field, name + " stays as it is; placeholders have small letters");
-    }
-  }
-
-  std::string filled(const std::string& field, const std::string& text) {
-    if (text.find('\0') != std::string::npos) refuse(field, "the text contains a zero byte");
-    warn_of_capitals(field, text, values_);
-    CleanText result = fill_placeholders(text, values_);
-    refuse(field, result.error);
-    return std::move(result.text);
-  }
-
-  std::vector<std::string> words(const std::string& field, const std::string& command) {
-    CommandWords split = split_command(command);
-    refuse(field, split.error);
-    if (std::ranges::count(split.words, "#") > 0) warn(field, "'#' begins no comment in a command");
-    for (std::string& word : split.words)
-      word = filled(field, with_small_placeholders(word, values_));
-    return std::move(split.words);
-  }
-
-  template <class Kind>
-  std::map<std::string, std::string> environment_of(const std::string& group, const Kind& kind) {
-    std::map<std::string, std::string> all = {
-        {"PATH", std::string(kProgramPath)},
-        {"HOME", "/data"},
-        {"LANG", "C.UTF-8"},
-        {"TZ", "UTC0"},
-        {"PYTHONUNBUFFERED", "1"},
-        {"NO_COLOR", "1"},
-        {"ANTITHESIS_OUTPUT_DIR", std::string(kSdkDirectory)},
-        {"ANTITHESIS_SDK_LOCAL_OUTPUT", std::string(kSdkOutput)},
-        // The search for leaks needs ptrace.
-        {"ASAN_OPTIONS", "detect_leaks=0"}};
-    for (int i = 0; i < kind.environment_size(); ++i) {
-      const std::string field = fmt::format("{}.environment[{}]", group, i);
-      const std::optional<Variable> variable = read_variable(kind.environment(i));
-      if (!variable) {
-        refuse(field, excerpt(kind.environment(i)) + " must have the form NAME=VALUE");
-        continue;
-      }
-      const std::string name = filled(field, variable->name);
-      const std::string value = filled(field, with_small_placeholders(variable->value, values_));
-      if (value.starts_with('"') || value.starts_with('\'') ||
-          value.find('$') != std::string::npos) {
-        warn(field, excerpt(value) + " stays as it is, because no shell reads it");
-      }
-      if (name == "ANTITHESIS_OUTPUT_DIR" || name == "ANTITHESIS_SDK_LOCAL_OUTPUT") {
-        if (value != all[name])
-          warn(field, name + " stays " + all[name] + ", where assertions are judged");
-        continue;
-      }
-      all[name] = name == "ASAN_OPTIONS" ? all[name] + ":" + value : value;
-      real_.show(value);
-    }
-    return all;
-  }
-
-  void add_file(const std::string& field, const ClusterFile::File& file, Launch& launch) {
-    std::string path = filled(field + ".path", file.path());
-    if (!path.starts_with('/')) path.insert(0, "/data/");
-    for (const std::string_view part : {"//", "/./", "/../"}) {
-      if ((path + "/").find(part) == std::string::npos && path != "/data" && path != "/tmp")
-        continue;
-      refuse(field, "this file needs a plain `path`, such as \"/etc/store.conf\"");
-    }
-    for (const auto& [other, text] : launch.files) {
-      if (!(path + "/").starts_with(other + "/") && !other.starts_with(path + "/")) continue;
-      refuse(field, fmt::format("the file {} is in the way", excerpt(other)));
-    }
-    launch.files[path] = filled(field + ".text", file.text());
-  }
-
-  // Returns the command in `text`, with the files and the environment of `launch`.
-  ProgramStart command_of(const std::string& field, const std::string& text, const Launch& launch) {
-    ProgramStart start{.arguments = words(field, text), .environment = launch.start.environment};
-    if (start.arguments.empty()) {
-      refuse(field,
-             fmt::format("the command in `{}` is empty", field.substr(field.rfind('.') + 1)));
-    }
-    if (!error_.empty()) return start;
-    const auto is_path = [](const std::string& one) { return one.starts_with("PATH="); };
-    const std::string path = std::ranges::find_if(start.environment, is_path)->substr(5);
-    const CleanText program = real_.find_program(start.arguments[0], path);
-    refuse(field, program.error);
-    start.arguments[0] = program.text;
-    for (const std::string& word : start.arguments) {
-      if (!launch.files.contains(word)) refuse(field, real_.show(word));
-    }
-    return start;
-  }
-
-  // Returns a machine of this kind, on which the command in `field` runs.
-  template <class Kind>
-  Launch launch_of(const std::string& group, const Kind& kind, const std::string& field,
-                   const std::string& command) {
-    Launch launch;
-    for (int i = 0; i < kind.files_size(); ++i) {
-      add_file(fmt::format("{}.files[{}]", group, i), kind.files(i), launch);
-    }
-    launch.files[real_.here() + "/.here"];  // the folder exists even if all its files are hidden
-    for (const auto& [name, value] : environment_of(group, kind)) {
-      launch.start.environment.push_back(fmt::format("{}={}", name, value));
-    }
-    launch.start = command_of(field, command, launch);
-    return launch;
-  }
-
-  std::vector<std::string> arguments_in(const std::string& field, const std::string& text) {
-    std::vector<std::string> all = words(field, text);
-    for (const std::string& word : all) refuse(field, real_.show(word));
-    return all;
-  }
-
-  void read_member(const std::string& group, const ClusterFile::Nodes& kind, Launch& launch) {
-    if (!kind.has_remove_member() && !kind.has_add_member() && !kind.has_join_with()) return;
-    if (!kind.has_remove_member() || !kind.has_add_member() || !kind.has_probe()) {
-      refuse(group, "to be replaced, these nodes need `remove_member`, `add_member` and `probe`");
-    }
-    if (std::ssize(kinds_) < traits_of(NEW_DISK).nodes_min) {
-      refuse(group + ".remove_member", "a member can be replaced only among at least three nodes");
-    }
-    launch.member = {command_of(group + ".remove_member", kind.remove_member(), launch),
-                     command_of(group + ".add_member", kind.add_member(), launch),
-                     arguments_in(group + ".join_with", kind.join_with())};
-  }
-
-  void read_node(size_t number) {
-    const ClusterFile::Nodes& kind = file_.nodes(kinds_[number]);
-    const std::string group = fmt::format("nodes[{}]", kinds_[number]);
-    enter_machine(number, number + 1);
-    Launch launch = launch_of(group, kind, group + ".run", kind.run());
-    launch.kind = kinds_[number];
-    launch.first_start = arguments_in(group + ".first_start", kind.first_start());
-    read_member(group, kind, launch);
-    launch.leads_when = filled(group + ".leads_when", kind.leads_when());
-    launch.ready_when = filled(group + ".ready_when", kind.ready_when());
-    if (kind.has_ready_when()) part_of_line(group + ".ready_when", "ready_when", launch.ready_when);
-    for (int i = 0; i < kind.fails_when_size(); ++i) {
-      const std::string field = fmt::format("{}.fails_when[{}]", group, i);
-      launch.fails_when.push_back(
-          part_of_line(field, "fails_when", filled(field, kind.fails_when(i))));
-    }
-    if (kind.has_prepare()) launch.prepare = command_of(group + ".prepare", kind.prepare(), launch);
-    if (kind.has_probe()) launch.probe = command_of(group + ".probe", kind.probe(), launch);
-    if (kind.has_upgrade()) launch.upgrade = command_of(group + ".upgrade", kind.upgrade(), launch);
-    for (int i = 0; i < file_.action_size(); ++i) {
-      launch.actions[file_.action(i).name()] =
-          command_of(fmt::format("action[{}].run", i), file_.action(i).run(), launch);
-    }
-    launch.yield_points = {kind.yields_at().begin(), kind.yields_at().end()};
-    const auto is_address = [](uint64_t value) {
-      return value >= 4096 && value < 0x7fff'ffff'f000;
-    };
-    if (kind.yields_at_size() > 4 || !std::ranges::all_of(launch.yield_points, is_address)) {
-      refuse(group + ".yields_at", "yields_at takes up to four addresses that verdicts have named");
-    }
-    if (kind.has_data()) setup_.data_nodes.push_back(static_cast<uint32_t>(number));
-    launch.may_exit = kind.may_exit();
-    launch.memory_bytes =
-        static_cast<uint64_t>(within(group + ".memory_mb", kind.memory_mb(), 16, 1 << 20)) << 20;
-    launch.processor_count =
-        static_cast<uint32_t>(within(group + ".processors", kind.processors(), 1, 64));
-    setup_.nodes.push_back(std::move(launch));
-  }
-
-  void read_clients() {
-    const ClusterFile::Clients& kind = file_.clients();
-    setup_.client_count = within("clients.count", kind.count(), 1, kProgramClientsMax);
-    setup_.redis_port =
-        static_cast<uint16_t>(within("clients.redis_port", kind.redis_port(), 1, 65535));
-    setup_.has_free_clients = kind.free();
-    // Then the servers' own assertions and exits are all that is judged.
-    if (!file_.has_clients() && file_.model() == "none" && file_.request().empty()) {
-      setup_.has_free_clients = true;
-      setup_.client_count = 0;
-      return;
-    }
-    if (!kind.has_run()) {
-      const bool has_extras = kind.environment_size() > 0 || kind.files_size() > 0;
-      if (kind.free() || (has_extras && !file_.has_setup() && !file_.has_check())) {
-        refuse("clients", "clients with `free`, `environment` or `files` need a command in `run`");
-      }
-      return;
-    }
-    if (kind.has_redis_port()) {
-      refuse("clients.redis_port", "redis_port is for the built-in client; remove it or `run`");
-    }
-    if (!kind.free() && print_text(kind).find("{node}") != std::string::npos) {
-      setup_.readers.resize(setup_.data_nodes.size());
-    } else if (setup_.is_eventual && !kind.free()) {
-      refuse("clients",
-             "for eventual consistency, each client must read at its own node: give it {node}");
-    }
-    // One more client makes the final reads.
-    for (size_t client = 0; client <= kProgramClientsMax; ++client) {
-      enter_machine(kinds_.size() + client, client);
-      if (!error_.empty()) return;
-      setup_.clients.push_back(launch_of("clients", kind, "clients.run", kind.run()));
-      if (error_.empty()) add_readers();
-      // A file such as {here}/key{id} need not exist for clients that only --set can add.
-      if (std::cmp_greater(client, setup_.client_count - (kind.free() ? 1 : 0))) error_.clear();
-    }
-  }
-
-  void add_readers() {
-    for (size_t i = 0; i < setup_.readers.size(); ++i) {
-      values_["node"] = machine_ip(setup_.data_nodes[i]);
-      setup_.readers[i].push_back(
-          launch_of("clients", file_.clients(), "clients.run", file_.clients().run()));
-    }
-    if (error_.empty() || setup_.is_eventual) return;
-    // A file such as {here}/{node}.pem need not exist for a node that no client has.
-    error_.clear();
-    setup_.readers.clear();
-  }
-
-  void read_setup() {
-    if (!file_.has_setup()) return;
-    const auto client = static_cast<size_t>(setup_.client_count);
-    enter_machine(kinds_.size() + client, client);
-    setup_.setup = launch_of("clients", file_.clients(), "setup", file_.setup());
-  }
-
-  void read_check() {
-    if (!file_.has_check()) return;
-    enter_machine(kinds_.size(), 0);
-    values_["history"] = kHistoryPath;
-    setup_.check = launch_of("clients", file_.clients(), "check", file_.check());
-  }
-
-  const std::string path_;
-  const ClusterFile& file_;
-  const FieldLocations& locations_;
-  RealFiles real_;
-  ClusterSetup& setup_;
-  std::vector<int> kinds_;  // for each node, its index in ClusterFile.nodes
-  Placeholders values_;
-  std::string error_;
 };
 
 }  // namespace

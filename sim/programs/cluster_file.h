@@ -28,7 +28,10 @@ struct MemberCommands {
 
 // What runs on one machine. All placeholders are filled in.
 struct Launch {
+  std::string search_path() const;
+
   ProgramStart start;
+  std::vector<std::string> volumes = {"/data"};
   std::map<std::string, std::string> files;
   uint32_t processor_count = 1;
   uint64_t memory_bytes = MachineOptions().memory_bytes;
@@ -42,7 +45,7 @@ struct Launch {
   std::string ready_when;
   std::optional<ProgramStart> prepare;
   std::optional<ProgramStart> probe;
-  std::optional<ProgramStart> upgrade;
+  std::shared_ptr<const Launch> upgrade;  // differs only in its commands
   std::optional<MemberCommands> member;
   std::map<std::string, ProgramStart> actions;  // by name
 };
@@ -77,9 +80,16 @@ struct ClusterSetup {
   std::set<FaultKind> faults;
   std::set<std::string> harmless_lacks;
   std::map<std::string, std::string> mounts;
+  std::vector<std::string> node_names;
+  std::map<std::string, ImagePtr> images;  // by their real paths
   std::set<std::string> warnings;
-  uint64_t hash = 0;  // of the file, without its comments and layout
+  bool blames_computer = false;  // for the error of read_cluster_file()
+  uint64_t hash = 0;             // of the file, without its comments and layout
 
+  // Clients are client0, client1 and so on.
+  std::string host_name(size_t number) const;
+  // Sets which files the machine has.
+  void give_files(const Launch& launch, MachineOptions& options) const;
   // Returns true if the programs show when the cluster is ready.
   bool shows_readiness() const;
   // Returns true if the test does not begin with the run.
@@ -107,9 +117,6 @@ struct ClusterSetup {
 
 // What the clients of this cluster ask, and how that is judged.
 Requests requests_of(const ClusterSetup& setup);
-
-// The host name of a machine: n1, n2 and so on, and then client0, client1 and so on.
-std::string machine_name(size_t number, size_t node_count);
 
 // Returns "", or the first error as "file:line:column: reason".
 std::string read_cluster_file(const std::string& path, ClusterSetup& setup);

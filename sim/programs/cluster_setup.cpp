@@ -7,6 +7,7 @@
 #include "core/user_text.h"
 #include "sim/programs/cluster_file.h"
 #include "sim/programs/list_append.h"
+#include "sim/programs/real_files.h"
 #include "sim/programs/watches.h"
 #include "sim/world/stages.h"
 
@@ -84,9 +85,23 @@ Requests requests_of(const ClusterSetup& setup) {
   return template_requests({{model->plain_command}, {model->reader + " {key}", 1, true}}, error);
 }
 
-std::string machine_name(size_t number, size_t node_count) {
-  return number < node_count ? fmt::format("n{}", number + 1)
-                             : fmt::format("client{}", number - node_count);
+std::string Launch::search_path() const {
+  const auto is_path = [](const std::string& one) { return one.starts_with("PATH="); };
+  return std::ranges::find_if(start.environment, is_path)->substr(5);
+}
+
+std::string ClusterSetup::host_name(size_t number) const {
+  return number < node_names.size() ? node_names[number]
+                                    : fmt::format("client{}", number - node_names.size());
+}
+
+void ClusterSetup::give_files(const Launch& launch, MachineOptions& options) const {
+  options.image = launch.start.image;
+  options.volumes = launch.volumes;
+  options.files = launch.files;
+  for (const auto& mount : mounts) {
+    if (!options.image || lies_within(mount.first, kClusterFolder)) options.mounts.insert(mount);
+  }
 }
 
 }  // namespace tally::sim

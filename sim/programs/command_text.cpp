@@ -78,6 +78,22 @@ std::optional<Variable> read_variable(std::string_view text) {
   return Variable{std::string(name), std::string(text[equals - 1] == ' ' ? trimmed(value) : value)};
 }
 
+std::string host_name_error(const std::string& name, const std::vector<std::string>& taken) {
+  const std::string small = in_small_letters(name);
+  if (small.size() > 63 || small.find_first_not_of("0123456789.") == std::string::npos ||
+      is_among(small[0], ".-") ||
+      small.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-_") != std::string::npos)
+    return excerpt(name) + " is no host name, which has up to 63 letters, digits, dots and dashes";
+  const bool is_of_client = small.size() > 6 && small.starts_with("client") &&
+                            small.find_first_not_of("0123456789", 6) == std::string::npos;
+  if (is_of_client || small == "localhost") return fmt::format("the name {} is taken", name);
+  for (const std::string& other : taken) {
+    if (in_small_letters(other) == small)
+      return fmt::format("two nodes have the name {0}; write \"{0}{{id}}\"", name);
+  }
+  return {};
+}
+
 std::vector<std::string> placeholders_in_capitals(std::string_view text,
                                                   const Placeholders& values) {
   std::vector<std::string> found;

@@ -28,6 +28,9 @@ struct Variable {
 // Reads NAME=VALUE, also in the forms `NAME = VALUE` and `export NAME=VALUE`.
 std::optional<Variable> read_variable(std::string_view text);
 
+// Returns why a node cannot have this name, or "".
+std::string host_name_error(const std::string& name, const std::vector<std::string>& taken);
+
 using Placeholders = std::map<std::string, std::string>;
 
 // Replaces each {name} by its value, and {{name}} by {name}. An unknown name is an error. Other

@@ -15,7 +15,7 @@ namespace tally::sim {
 std::optional<ClusterError> open_cluster(const std::string& path, Subject& subject) {
   const auto setup = std::make_shared<ClusterSetup>();
   if (const std::string error = read_cluster_file(path, *setup); !error.empty()) {
-    return ClusterError{.text = error};
+    return ClusterError{.text = error, .is_environment = setup->blames_computer};
   }
   if (const std::string problem = tracing_problem(); !problem.empty()) {
     return ClusterError{.text = problem, .is_environment = true};

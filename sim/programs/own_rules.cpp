@@ -110,7 +110,8 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   EventQueue queue;
   SimNetwork network(0, programs.env.params.network(), 0, 1, 1, {}, queue);
   SimTcp tcp(0, programs.env.params, queue, network);
-  MachineOptions options{.tcp = &tcp, .mounts = programs.setup.mounts, .files = launch->files};
+  MachineOptions options{.tcp = &tcp};
+  programs.setup.give_files(*launch, options);
   options.files[std::string(kHistoryPath)] = history.edn;
   options.on_line = [&](int descriptor, std::string_view line) {
     byte_count += line.size() + 1;

@@ -288,6 +288,9 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   result.remarks = programs_.remarks;
   for (const Program* program : programs_.all) program->recorder().add_to(result);
   result.inputs["the cluster file"] = programs_.setup.hash;
+  for (const auto& [path, image] : programs_.setup.images) {
+    if (!image->is_folder()) result.inputs["the image " + image->digest] = 0;
+  }
   for (const Program* program : programs_.all) result.inputs.merge(program->machine().inputs());
   if (run_.spec.record)
     result.record.mutable_delay()->Add(programs_.delays.begin(), programs_.delays.end());

@@ -54,13 +54,14 @@ ProcessHost::ProcessHost(Programs& programs, uint32_t number)
 void ProcessHost::create_node() {
   notes_.clear();
   life_ = {};
+  choose_launch();
   if (has_noticed_damage_) {
     lose_disk();
     programs_.say(number(), "gets a new disk");
   }
   resume_replacement();
   if (change_ == Change::kRemoving) return;
-  const std::optional<ProgramStart>& prepare = program_.launch().prepare;
+  const std::optional<ProgramStart>& prepare = launch_->prepare;
   if (!needs_preparing_ || !prepare) return start_program();
   ProgramStart start = *prepare;
   start.environment.push_back(fmt::format("TALLY_DISK={}", disk_count_));
@@ -84,15 +85,21 @@ Time ProcessHost::continue_preparing() {
   return now();
 }
 
-const ProgramStart& ProcessHost::command() const {
-  const Launch& launch = program_.launch();
-  return is_upgraded_ && launch.upgrade ? *launch.upgrade : launch.start;
+void ProcessHost::choose_launch() {
+  launch_ = is_upgraded_ ? program_.launch().upgrade.get() : &program_.launch();
+}
+
+void ProcessHost::ask_to_stop() {
+  const ImagePtr& image = launch_->start.image;
+  life_.was_asked_to_stop = true;
+  program_.machine().send_signal(image ? image->config.stop_signal : kSigterm);
 }
 
 void ProcessHost::start_program() {
   if (change_ == Change::kAdding) return start_member_command();
-  const Launch& launch = program_.launch();
-  ProgramStart start = command();
+  choose_launch();
+  const Launch& launch = *launch_;
+  ProgramStart start = launch.start;
   // An operator would repeat a first start that has not come to its end.
   const bool joins = change_ == Change::kJoining && launch.member;
   if (joins || !has_been_up_) {
@@ -158,7 +165,7 @@ Time ProcessHost::continue_errands() {
     next = now();  // what it has left behind is gone
   }
   actions_.remove_if([](const auto& one) { return one.second.is_over(); });
-  const std::optional<ProgramStart>& probe = program_.launch().probe;
+  const std::optional<ProgramStart>& probe = launch_->probe;
   if (!is_checked_ || !is_up()) return next;
   if (!probe) {
     const Duration left = failed_start_count_ > 0 ? settling_time_left() : Duration(0);
@@ -195,7 +202,7 @@ void ProcessHost::read_log(std::string_view line) {
 Effects ProcessHost::step_effects() const {
   if (notes_.empty()) return {};
   if (notes_.back().kind == NoteKind::became_leader) return {{"says that it leads"}};
-  return {{"runs " + printable(command().arguments[0])}};
+  return {{"runs " + printable(launch_->start.arguments[0])}};
 }
 
 // ---- Whether it works
@@ -357,10 +364,7 @@ bool ProcessHost::begin_fault(const Fault& fault) {
   if (!has_node()) return false;
   run_soon();
   switch (fault.kind()) {
-    case STOP:
-      life_.was_asked_to_stop = true;
-      program_.machine().send_signal(kSigterm);
-      return true;
+    case STOP: ask_to_stop(); return true;
     case STALL_THREADS:
       program_.machine().stall_thread(static_cast<uint64_t>(fault.place()));
       return true;
@@ -374,7 +378,7 @@ bool ProcessHost::begin_fault(const Fault& fault) {
     case ACTION:
       actions_.emplace_back(
           std::piecewise_construct, std::tuple(printable(fault.action())),
-          std::forward_as_tuple(programs_, program_, program_.launch().actions.at(fault.action()),
+          std::forward_as_tuple(programs_, program_, launch_->actions.at(fault.action()),
                                 Errand::Rules{.name = "the action " + printable(fault.action()),
                                               .attempt_max = programs_.setup.recovers_within / 2,
                                               .is_repeated = false}));
@@ -403,10 +407,9 @@ void ProcessHost::upgrade() {
   ++programs_.remarks["a node is upgraded"];
   programs_.say(number(), has_node() ? "gets SIGTERM for its upgrade" : "will start upgraded");
   if (has_node()) {
-    life_.was_asked_to_stop = true;
     kill_at(now() + programs_.setup.recovers_within / 3,
             "a server does not end for its upgrade, and is killed");
-    program_.machine().send_signal(kSigterm);
+    ask_to_stop();
   }
   check();
 }

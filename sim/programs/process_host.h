@@ -132,7 +132,8 @@ class ProcessHost final : public Host {
   void create_node() override;
   void destroy_node() override;
   void run_node() override;
-  const ProgramStart& command() const;
+  void choose_launch();
+  void ask_to_stop();
   void start_program();
   void replace_disk();
   void lose_disk();
@@ -166,6 +167,7 @@ class ProcessHost final : public Host {
   std::set<std::string> error_steps_;
   std::map<int64_t, DelayFault> delay_faults_;  // by their ids
   Program program_;
+  const Launch* launch_ = &program_.launch();  // or its upgrade, from the next start on
   FailureWatch failures_{programs_, program_};
   // These end with the program's processes.
   std::optional<Errand> preparing_;

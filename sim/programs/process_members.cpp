@@ -26,7 +26,7 @@ void ProcessHost::resume_replacement() {
 }
 
 void ProcessHost::start_member_command() {
-  const std::optional<MemberCommands>& member = program_.launch().member;
+  const std::optional<MemberCommands>& member = launch_->member;
   if (!member) return;
   const bool adds = change_ == Change::kAdding;
   const std::string name = adds ? "add_member" : "remove_member";

@@ -117,11 +117,10 @@ MachineOptions Program::options(SimDisk* disk) {
                         .has_harsh_disk = has_harsh_boot(env.params),
                         .processor_count = launch_.processor_count,
                         .memory_bytes = launch_.memory_bytes,
-                        .yield_points = launch_.yield_points,
-                        .mounts = programs_.setup.mounts,
-                        .files = launch_.files};
+                        .yield_points = launch_.yield_points};
+  programs_.setup.give_files(launch_, chosen);
   for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
-    chosen.host_names.push_back(machine_name(number, programs_.node_count()));
+    chosen.host_names.push_back(programs_.setup.host_name(number));
   }
   chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };

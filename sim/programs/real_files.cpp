@@ -15,8 +15,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::string_view kClusterFolder = "/cluster";
-
 fs::file_status real_status(const fs::path& path) {
   std::error_code ignored;
   return fs::status(path, ignored);
@@ -26,10 +24,6 @@ bool is_real_program(const fs::path& path) {
   const fs::file_status status = real_status(path);
   return fs::is_regular_file(status) &&
          (status.permissions() & fs::perms::owner_exec) != fs::perms::none;
-}
-
-bool lies_within(const std::string& path, std::string_view folder) {
-  return (path + "/").starts_with(std::string(folder) + "/");
 }
 
 std::vector<std::string> pieces_between(std::string_view text, std::string_view separators) {
@@ -99,6 +93,10 @@ bool is_by_product(const fs::path& path) {
 
 }  // namespace
 
+bool lies_within(const std::string& path, std::string_view folder) {
+  return (path + "/").starts_with(std::string(folder) + "/");
+}
+
 CleanText read_cluster_text(const std::string& path) {
   if (fs::is_directory(real_status(path))) return {{}, "this is a folder; name the file in it"};
   if (!fs::exists(real_status(path))) return {{}, "there is no such cluster file"};
@@ -132,6 +130,23 @@ RealFiles::RealFiles(const std::string& path, std::string_view text) {
 
 std::string RealFiles::real_path(const std::string& path) const {
   return lies_within(path, kClusterFolder) ? real_top_ + path.substr(kClusterFolder.size()) : path;
+}
+
+std::optional<std::string> RealFiles::find_input(const std::string& name) const {
+  const std::string path = (fs::path(real_here_) / real_path(name)).lexically_normal();
+  return !name.empty() && fs::exists(real_status(path)) ? std::optional(path) : std::nullopt;
+}
+
+bool may_be_image(const std::string& real_path) {
+  if (!fs::is_regular_file(real_status(real_path))) return true;
+  const std::string line = first_line_of(real_path);
+  return !line.starts_with("\177ELF") && !line.starts_with("#!");
+}
+
+bool is_plain_folder(const std::string& real_path) {
+  return fs::is_directory(real_status(real_path)) &&
+         !fs::exists(real_status(real_path + "/oci-layout")) &&
+         !fs::exists(real_status(real_path + "/manifest.json"));
 }
 
 // Each machine has temporary folders of its own, which hide the real ones.

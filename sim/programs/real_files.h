@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -15,7 +16,14 @@ namespace tally::sim {
 inline constexpr std::string_view kProgramPath =
     "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/tally/bin";
 
+inline constexpr std::string_view kClusterFolder = "/cluster";
+
+bool lies_within(const std::string& path, std::string_view folder);
 CleanText read_cluster_text(const std::string& path);
+// False for programs and scripts.
+bool may_be_image(const std::string& real_path);
+// False for an image's layout.
+bool is_plain_folder(const std::string& real_path);
 
 class RealFiles {
  public:
@@ -32,6 +40,8 @@ class RealFiles {
   // Returns the path of a program in the simulation. A plain name is sought in `search_path`,
   // beside the simulator, and in the caller's PATH. A relative path begins at here().
   CleanText find_program(const std::string& name, std::string_view search_path);
+  // Returns the real path of an existing file that the simulator itself will read.
+  std::optional<std::string> find_input(const std::string& name) const;
   // Lets programs see what an argument names. Returns an error if it is a missing file of here().
   std::string show(const std::string& word);
 

@@ -188,16 +188,20 @@ std::vector<std::string> changed_inputs(const RunInputs& before, const RunInputs
   RunInputs hashes = before;
   std::vector<std::string> changed;
   std::vector<std::string> others;
+  // An input without a hash is named after its content.
+  const auto list_for = [&](uint64_t hash) -> auto& {
+    return hash == 0 && !before.empty() && !now.empty() ? changed : others;
+  };
   for (const auto& [name, hash] : now) {
     const auto old = hashes.extract(name);
     if (old.empty()) {
-      others.push_back(printable(name) + " was not used before");
+      list_for(hash).push_back(printable(name) + " was not used before");
     } else if (old.mapped() != hash) {
       changed.push_back(printable(name) + " has changed");
     }
   }
   for (const auto& [name, hash] : hashes)
-    others.push_back(printable(name) + " is missing, or no longer used");
+    list_for(hash).push_back(printable(name) + " is missing, or no longer used");
   // A changed program reads other files, which are then no cause.
   return changed.empty() && !before.empty() && !now.empty() ? others : changed;
 }

@@ -1,0 +1,128 @@
+// The part of FileTree that makes a new disk and a new root.
+#include "sim/process/kernel.h"
+
+namespace tally::sim::os {
+
+void FileTree::format_disk() {
+  kernel_.current = nullptr;
+  volumes_.clear();
+  kernel_.volume.prepare([&] {
+    for (const std::string& path : kernel_.options.volumes) {
+      const InodePtr top = volumes_[path] = make(Inode::Place::kDisk, S_IFDIR | 0700);
+      top->link_count = 1;
+      const ImageEntry* origin = image() != nullptr ? image()->entry_at(path) : nullptr;
+      if (origin != nullptr && origin->is_directory())
+        copy_to_disk(*origin, image()->folder + image()->top.resolve(path), top);
+    }
+    boot();
+    add_given_files(true);
+  });
+}
+
+void FileTree::copy_to_disk(const ImageEntry& origin, const std::string& real_path,
+                            const InodePtr& copy) {
+  for (const auto& [name, below] : origin.entries)
+    copy_to_disk(below, fmt::format("{}/{}", real_path, name),
+                 create({copy, name, nullptr}, below.mode));
+  if (copy->is_regular()) {
+    const std::shared_ptr<RealFd> source = image_content(real_path, origin.size);
+    constexpr uint64_t kPieceBytes = 1 << 20;
+    for (uint64_t at = 0; at < origin.size; at += kPieceBytes)
+      write(copy, at, source->read(at, std::min(kPieceBytes, origin.size - at)));
+  }
+  take_attributes(origin, *copy);
+}
+
+void FileTree::boot() {
+  kernel_.boot_id = random_uuid(kernel_);
+  make_root();
+}
+
+void FileTree::begin_container(const ImagePtr& next, const std::string& directory) {
+  if (!synced_in_root_.empty()) {
+    kernel_.remark(fmt::format("its fresh root lacks {}, which it has synced outside its volumes",
+                               std::exchange(synced_in_root_, {})));
+  }
+  kernel_.options.image = next;
+  kernel_.shared_segments.clear();
+  make_root();
+  // No fault of the disk may keep a container from its start.
+  if (!is_on_disk(directory)) make_way(directory + "/.");
+}
+
+void FileTree::note_sync(const Inode& file) {
+  if (image() != nullptr && file.is_regular() && file.place == Inode::Place::kMemory)
+    synced_in_root_ = file.path();
+}
+
+void FileTree::make_root() {
+  kernel_.current = nullptr;
+  root_ =
+      make(image() != nullptr ? Inode::Place::kMemory : Inode::Place::kReadOnly, S_IFDIR | 0755);
+  root_->real_path = image() != nullptr ? image()->folder : "/.";
+  root_->link_count = 1;
+  if (image() != nullptr) take_attributes(*(root_->origin = &image()->top), *root_);
+  add_system_files(kernel_);
+  for (const char* path : kMemoryDirectories) {
+    const Found at = make_way(path);
+    if (image() == nullptr || !at.inode)
+      add(at.directory, at.name, S_IFDIR | 01777)->place = Inode::Place::kMemory;
+  }
+  for (const auto& [path, top] : volumes_) {
+    const Found at = make_way(path);
+    at.directory->entries[top->name = at.name] = top;
+    top->parent = at.directory;
+  }
+  add_sdk_files(kernel_);
+  for (const auto& [path, real_path] : kernel_.options.mounts) {
+    const std::string first = path.substr(1, path.find('/', 1) - 1);
+    if (!entry(root_, first)) add(root_, first, S_IFDIR | 0755);
+    const Found at = make_way(path);
+    const std::string resolved = resolved_real_path(real_path);
+    add_real(at.directory, at.name, resolved, resolved);
+  }
+  add_given_files(false);
+}
+
+bool FileTree::is_on_disk(const std::string& path) const {
+  const std::string resolved = image() != nullptr ? image()->top.resolve(path) : path;
+  return std::ranges::any_of(
+      volumes_, [&](const auto& volume) { return resolved.starts_with(volume.first + "/"); });
+}
+
+void FileTree::add_given_files(bool is_for_disk) {
+  if (is_for_disk && image() != nullptr) make_way(image()->config.directory + "/.");
+  for (const auto& [path, text] : kernel_.options.files) {
+    if (is_on_disk(path) != is_for_disk) continue;
+    Found at = make_way(path);
+    const mode_t mode = S_IFREG | (text.starts_with("#!") ? 0700 : 0600);
+    if (at.directory->place != Inode::Place::kReadOnly) {
+      require(!at.inode || !at.inode->is_directory(), EISDIR);
+      set_entry(at, nullptr);
+      at.inode = nullptr;
+      write(create(at, mode), 0, text);
+      continue;
+    }
+    const InodePtr file = add(at.directory, at.name, mode | (mode & 0500) >> 6);
+    file->size = text.size();
+    file->text = [copy = text] { return copy; };
+  }
+}
+
+// Makes the directories on the way to `path`.
+Found FileTree::make_way(const std::string& path) {
+  for (size_t end = 0; (end = path.find('/', end + 1)) != std::string::npos;) {
+    const Found at = find(root_, path.substr(0, end));
+    if (at.inode) continue;
+    at.directory->place == Inode::Place::kReadOnly ? add(at.directory, at.name, S_IFDIR | 0755)
+                                                   : create(at, S_IFDIR | 0755);
+  }
+  return find(root_, path, false);
+}
+
+InodePtr FileTree::add(const std::string& path, mode_t mode) {
+  const Found at = make_way(path);
+  return add(at.directory, at.name, mode);
+}
+
+}  // namespace tally::sim::os
