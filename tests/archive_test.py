@@ -62,15 +62,14 @@ class Archive(unittest.TestCase):
         runner = self.home / files.name
         shutil.copytree(files, runner / "repository")
         (runner / "path").write_text(f"/usr/bin\n{runner}\n")
-        # The server is installed already.
-        (runner / "sudo").symlink_to("/usr/bin/true")
+        shutil.copy(TOP / "tests/servers/images.py", runner / "docker")
         user = NOBODY if os.geteuid() == 0 else None
         if user:
             output_of("chown", "-hR", user, runner)
         variables = dict(re.findall(r"^      ([A-Z_]+): (.*)$", WORKFLOW, re.M)) | {
             "TALLYSIM_URL": self.archive.as_uri(), "SEEDS": "4", "GITHUB_SHA": "0123abcd" * 5,
             "RUNNER_TEMP": str(runner), "GITHUB_PATH": str(runner / "path"),
-            "GITHUB_STEP_SUMMARY": str(runner / "summary")}
+            "HOME": str(runner), "GITHUB_STEP_SUMMARY": str(runner / "summary")}
         has_passed = True
         for step in WORKFLOW.split("\n      - ")[1:]:
             script = textwrap.dedent(step.partition("run: |\n")[2])
@@ -91,7 +90,8 @@ class Archive(unittest.TestCase):
     def test_the_workflow_fails_with_a_story_if_the_server_loses_data(self) -> None:
         has_passed, runner = self.run_workflow(TOP / "tests/servers/forgetful")
         self.assertFalse(has_passed)
-        (kept,) = re.findall(r"^ +path: (.*)$", WORKFLOW, re.M)
+        kept, image = re.findall(r"^ +path: (.*)$", WORKFLOW, re.M)
+        self.assertTrue((runner / "repository" / image).exists())
         for path in runner / "summary", runner / "repository" / kept / "junit.xml":
             self.assertRegex(path.read_text("utf-8"), "(?s), shrunken: .*the power loss takes")
 

@@ -2,9 +2,10 @@
 # Unpacks the archive of `./dev package` in a bare Debian, as a user without root, and sweeps there.
 # Needs root, and keeps the system in build/bare-SUITE.
 #
-# usage: bare_debian.sh SUITE ARCHIVE DIGEST
+# usage: bare_debian.sh SUITE ARCHIVE DIGEST LUGGAGE
 #
-# DIGEST is that of `tallysim sweep --seeds 1..20` outside.
+# DIGEST is that of `tallysim sweep --seeds 1..20` outside. The folder LUGGAGE has a cluster file
+# with an image. The first system leaves capsules there, which each later one must replay.
 set -eu
 set -o pipefail
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -30,6 +31,16 @@ case ${1:-} in
     expect 'failures="1" errors="0"' found/junit.xml
     expect "to repeat the shrunken run" found/junit.xml
     echo "$(cat /etc/debian_version), user $(id -u): $(grep ' seeds: ' /tmp/log)"
+    cd /input/luggage
+    [[ -d found ]] || tallysim sweep --cluster cluster.txtpb --seeds 1..20 --out found >/tmp/log ||
+      expect "no order explains what clients saw" /tmp/log
+    for capsule in found/*.capsule; do
+      tallysim replay "$capsule" --json >/tmp/replay.json || (($? == 1))
+      for part in '"outcome":"reproduced"' '"differs_at":null' '"changed_inputs":[]'; do
+        expect "$part" /tmp/replay.json
+      done
+      echo "$capsule replays, event for event"
+    done
     ;;
   --unshared)
     # These mounts are invisible outside, and vanish when the command ends.
@@ -37,18 +48,20 @@ case ${1:-} in
     for folder in tmp input; do mount -t tmpfs none "$2/$folder"; done
     cp "$3" "$2/input/archive.tar.gz"
     cp -r "$top/tests/bare_debian.sh" "$top/tests/servers/forgetful" "$2/input"
+    mount --bind --mkdir "$5" "$2/input/luggage"
     chmod -R a+rX "$2/input"
+    chmod a+w "$5"
     exec env -i PATH=/usr/sbin:/usr/bin chroot --userspec=65534:65534 "$2" \
       bash /input/bare_debian.sh --inside "$4"
     ;;
   *)
-    (($# == 3)) || { echo "usage: bare_debian.sh SUITE ARCHIVE DIGEST" >&2 && exit 2; }
+    (($# == 4)) || { echo "usage: bare_debian.sh SUITE ARCHIVE DIGEST LUGGAGE" >&2 && exit 2; }
     root=$top/build/bare-$1
     if [[ ! -d $root/input ]]; then
       rm -rf --one-file-system "$root"
       debootstrap --variant=minbase "$1" "$root" >"$root.log" || { cat "$root.log" && exit 3; }
       mkdir "$root/input"
     fi
-    exec unshare --mount --propagation private "$0" --unshared "$root" "$2" "$3"
+    exec unshare --mount --propagation private "$0" --unshared "$root" "${@:2}"
     ;;
 esac

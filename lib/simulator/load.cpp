@@ -98,17 +98,17 @@ std::string fit_to_subject(LoadedRun& loaded) {
                      *misfit);
 }
 
-// Looks near `file` for a cluster file that has moved with it. Returns a word for --cluster.
+// Looks near `file` for a cluster file that has moved with it. Returns "" if there is none.
 std::string moved_cluster_file(const fs::path& file, const fs::path& cluster) {
   std::error_code ignored;
   for (const fs::path& tail :
        {cluster.parent_path().filename() / cluster.filename(), cluster.filename()}) {
     for (const char* folder : {".", ".."}) {
       const fs::path path = (file.parent_path() / folder / tail).lexically_normal();
-      if (fs::is_regular_file(path, ignored)) return shell_word(path.string());
+      if (fs::is_regular_file(path, ignored)) return path;
     }
   }
-  return "FILE";
+  return {};
 }
 
 void resolve_cluster_path(const fs::path& file, sim::Scenario& scenario) {
@@ -223,11 +223,18 @@ std::string load(const SubjectChoice& choice, const std::string& name_or_file, L
   }
   std::string error = load_for(choice.built_in, name_or_file, loaded);
   if (!error.empty() || !loaded.scenario.has_cluster()) return error;
-  const std::string& path = loaded.scenario.cluster();
+  std::string path = loaded.scenario.cluster();
   if (std::error_code ignored; choice.open_cluster != nullptr && !fs::exists(path, ignored)) {
-    return fmt::format(
-        "{} needs the cluster file {}, which is not there; if it has moved, give --cluster {}",
-        name_or_file, path, moved_cluster_file(name_or_file, path));
+    const std::string moved = moved_cluster_file(name_or_file, path);
+    // A capsule with images, which are its inputs without a hash, is meant to travel.
+    const bool travels =
+        loaded.capsule && std::ranges::count(loaded.capsule->input(), 0U, &sim::RunInput::hash) > 0;
+    if (moved.empty() || !travels) {
+      return fmt::format(
+          "{} needs the cluster file {}, which is not there; if it has moved, give --cluster {}",
+          name_or_file, path, moved.empty() ? "FILE" : shell_word(moved));
+    }
+    path = moved;
   }
   loaded.subject = {};
   return open_subject(choice, path, loaded);

@@ -128,10 +128,11 @@ class CoreWriter {
   void add_files(const std::vector<Mapping>& mappings) {
     std::string ranges;
     std::string names;
+    const std::string sysroot = kernel_.options.image ? kernel_.options.image->folder : "";
     for (const Mapping& one : mappings) {
       if (!is_of_real_file(one)) continue;
       ranges += bytes_of(std::array{one.begin, one.end, one.offset / kPageBytes});
-      names += one.name + '\0';
+      names += one.name.substr(one.name.starts_with(sysroot + "/") ? sysroot.size() : 0) + '\0';
     }
     add_note(NT_FILE,
              std::string(bytes_of(std::array{ranges.size() / 24, kPageBytes})) + ranges + names);

@@ -214,7 +214,9 @@ int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
       require(size <= 40, EINVAL);
       return value == PR_CAP_AMBIENT_RAISE && !user.is_privileged() ? -EPERM : 0;
     case PR_GET_DUMPABLE: return 1;
-    case PR_CAPBSET_READ: return value <= 40 ? 1 : -EINVAL;
+    case PR_CAPBSET_READ:
+      require(value <= 40, EINVAL);
+      return call.kernel.options.image ? int64_t{kContainerCapabilities} >> value & 1 : 1;
     case PR_GET_SECUREBITS:
     case PR_GET_NO_NEW_PRIVS:
     case PR_GET_THP_DISABLE:

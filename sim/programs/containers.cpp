@@ -24,9 +24,8 @@ std::string saving_advice(const std::string& name) {
       image.substr(0, image.find('@')).substr(image.rfind('/', image.find('@')) + 1) + ".tar";
   std::ranges::replace(file, ':', '-');
   return fmt::format(
-      ". Tally contacts no registry. Run one of these beside the cluster file, and name \"{1}\":\n"
-      "  docker pull {0} && docker save -o {1} {0}\n"
-      "  skopeo copy docker://{0} docker-archive:{1}",
+      ". Tally contacts no registry. Beside the cluster file, run `docker pull {0} && docker save "
+      "-o {1} {0}` or `skopeo copy docker://{0} docker-archive:{1}`, and name \"{1}\"",
       image, file);
 }
 

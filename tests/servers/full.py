@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import unittest
 
+from images import save_redis
 from simulated import BIN, EXAMPLES, LOST_WRITE, TOP, ClusterTest
 
 NOBODY = 65534
@@ -94,7 +95,10 @@ class FullTest(ClusterTest):
         self.assertLessEqual(story.count("operation {"), 10, story)
 
     def test_redis_loses_nothing_if_it_always_syncs_and_its_start_repairs(self):
-        self.sim("sweep", "--cluster", TOP / "examples/ci/cluster.txtpb", "--seeds", "1..500")
+        cluster = self.write("cluster.txtpb", (TOP / "examples/ci/cluster.txtpb").read_text())
+        save_redis(self.folder / "server.tar")
+        self.sim("sweep", "--cluster", cluster, "--seeds", "1..500",
+                 env={**os.environ, "XDG_CACHE_HOME": str(TOP / "build/cache")})
 
     def test_tallyd_passes(self):
         for name in "cluster", "tls":

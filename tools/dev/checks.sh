@@ -214,16 +214,21 @@ check_debian13() {
 }
 
 check_archive() {
-  local archive digest suite
+  local archive digest suite luggage=$top/build/luggage
   can_be_root || fail 3 "only root can make a bare Debian with debootstrap"
   need "try the archive" debootstrap python3 patchelf
+  need_servers "make an image" redis-server
   build release tallysim
   archive=$(python3 -B packaging/archive.py build/release build/package)
   digest=$(build/release/bin/tallysim sweep --seeds 1..20 --jobs "$jobs" --json |
     sed -n 's/.*"digest":"\([0-9a-f]*\)".*/\1/p')
+  as_root rm -rf "$luggage"
+  mkdir "$luggage"
+  python3 -B tests/servers/images.py save -o "$luggage/redis-8.tar"
+  sed -n '/^    nodes {/,/^    model/p' docs/images.md >"$luggage/cluster.txtpb"
   for suite in bookworm trixie; do
     step "$archive in a bare Debian ($suite)"
-    as_root tests/bare_debian.sh "$suite" "$archive" "$digest"
+    as_root tests/bare_debian.sh "$suite" "$archive" "$digest" "$luggage"
   done
 }
 
