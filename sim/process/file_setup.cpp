@@ -7,14 +7,21 @@ void FileTree::format_disk() {
   kernel_.current = nullptr;
   volumes_.clear();
   kernel_.volume.prepare([&] {
-    for (const std::string& path : kernel_.options.volumes) {
-      const InodePtr top = volumes_[path] = make(Inode::Place::kDisk, S_IFDIR | 0700);
+    for (const auto& [path, source] : kernel_.options.volumes) {
+      if (is_on_disk(path)) continue;
+      const InodePtr top = volumes_[path] =
+          make(Inode::Place::kDisk, S_IFDIR | (image() != nullptr ? 0755 : 0700));
       top->link_count = 1;
+      const ImagePtr own = kernel_.options.image;
+      if (source) kernel_.options.image = source;
       const ImageEntry* origin = image() != nullptr ? image()->entry_at(path) : nullptr;
       if (origin != nullptr && origin->is_directory())
         copy_to_disk(*origin, image()->folder + image()->top.resolve(path), top);
+      kernel_.options.image = own;
     }
     boot();
+    for (const auto& volume : kernel_.options.volumes) make_way(volume.first + "/.");
+    if (image() != nullptr) make_way(image()->config.directory + "/.");
     add_given_files(true);
   });
 }
@@ -46,8 +53,12 @@ void FileTree::begin_container(const ImagePtr& next, const std::string& director
   kernel_.options.image = next;
   kernel_.shared_segments.clear();
   make_root();
-  // No fault of the disk may keep a container from its start.
-  if (!is_on_disk(directory)) make_way(directory + "/.");
+  try {
+    existing(root_, directory);
+  } catch (const Errno&) {
+    const auto make_it = [&] { make_way(directory + "/."); };
+    is_on_disk(directory) ? kernel_.volume.prepare(make_it) : make_it();
+  }
 }
 
 void FileTree::note_sync(const Inode& file) {
@@ -91,7 +102,6 @@ bool FileTree::is_on_disk(const std::string& path) const {
 }
 
 void FileTree::add_given_files(bool is_for_disk) {
-  if (is_for_disk && image() != nullptr) make_way(image()->config.directory + "/.");
   for (const auto& [path, text] : kernel_.options.files) {
     if (is_on_disk(path) != is_for_disk) continue;
     Found at = make_way(path);

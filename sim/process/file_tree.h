@@ -26,6 +26,7 @@ class FileTree {
   // The same from an image, on a machine that stays up. REQUIRES: there are no processes.
   void begin_container(const ImagePtr& next, const std::string& directory);
   void note_sync(const Inode& file);
+  bool has_synced_in_root() const { return !synced_in_root_.empty(); }
 
   const InodePtr& root() const { return root_; }
   const std::map<std::string, InodePtr>& volumes() const { return volumes_; }

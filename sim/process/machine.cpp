@@ -147,7 +147,9 @@ Machine::Machine(MachineOptions options)
     kernel_->files.format_disk();
   } catch (const os::Errno& error) {
     kernel_->breakdown =
-        fmt::format("the given files cannot be made: {}", std::strerror(error.value));
+        fmt::format("the given files{} cannot be made: {}",
+                    kernel_->options.image ? ", WORKDIR or the system's folders" : "",
+                    std::strerror(error.value));
   } catch (const os::Breakdown& failure) {
     kernel_->breakdown = failure.text;
   }
@@ -201,6 +203,7 @@ void Machine::end_command(int number) {
 }
 
 uint64_t Machine::disk_trouble_count() const { return kernel_->disk_trouble_count; }
+bool Machine::has_synced_in_root() const { return kernel_->files.has_synced_in_root(); }
 void Machine::sync() { kernel_->volume.sync_at_once(); }
 void Machine::set_harsh_disk(bool is_harsh) { kernel_->volume.set_harsh(is_harsh); }
 std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*kernel_, damage); }

@@ -86,6 +86,9 @@ struct DelayOrder {
   int64_t length_ms = 0;
 };
 
+// Where the disk appears, and the image that fills it there, unless the machine's own does.
+using Volumes = std::map<std::string, ImagePtr>;
+
 struct MachineOptions {
   uint64_t seed = 0;
   uint32_t number = 0;  // in `tcp`
@@ -105,9 +108,8 @@ struct MachineOptions {
   int64_t epoch_s = 1'893'456'000;            // the wall clock at Time(): 2030-01-01
   // Up to four addresses of instructions, before which a thread lets others run.
   std::vector<uint64_t> yield_points{};
-  ImagePtr image{};  // null: the files of the real computer
-  // Where the disk appears. None lies within another. With a `disk`, there must be one.
-  std::vector<std::string> volumes = {"/data"};
+  ImagePtr image{};                        // null: the files of the real computer
+  Volumes volumes = {{"/data", nullptr}};  // with a `disk`, there must be one
   // Real files and folders (the values) that programs can read under other absolute paths (the
   // keys), also below /tmp. Their real place, owner and times stay hidden.
   std::map<std::string, std::string> mounts{};
@@ -199,6 +201,8 @@ class Machine {
 
   // How often the program, and not a command, has learnt of a full or failing disk.
   uint64_t disk_trouble_count() const;
+  // True if the next fresh root will lack a file that was synced.
+  bool has_synced_in_root() const;
   // Makes all of /data durable at once.
   void sync();
   // See MachineOptions::has_harsh_disk. REQUIRES: all of /data is durable.

@@ -51,7 +51,7 @@ std::string mounts_text(const Kernel& kernel, std::string_view format) {
                         place == Inode::Place::kReadOnly ? "ro" : "rw", type, source);
   };
   add(kernel.files.root()->place, "/", "ext4", "/dev/root");
-  for (const std::string& path : kernel.options.volumes)
+  for (const auto& [path, top] : kernel.files.volumes())
     add(Inode::Place::kDisk, path, "ext4", "/dev/sda");
   if (!kernel.options.image) add(Inode::Place::kMemory, "/tmp", "tmpfs", "tmpfs");
   return text;
@@ -159,6 +159,10 @@ void refresh_proc(Kernel& kernel, const InodePtr& proc) {
           fill_process_directory(kernel, directory, pid);
         };
   }
+  // Containers log to /proc/1/fd/1.
+  if (kernel.options.image)
+    kernel.files.add(kernel.files.add(proc, "1", S_IFDIR | 0555), "fd", S_IFLNK | 0777)->target =
+        fmt::format("../{}/fd", kernel.first_pid);
   if (kernel.current == nullptr) return;
   kernel.files.add(proc, "self", S_IFLNK | 0777)->target =
       std::to_string(kernel.current->process->pid);

@@ -31,7 +31,7 @@ struct Launch {
   std::string search_path() const;
 
   ProgramStart start;
-  std::vector<std::string> volumes = {"/data"};
+  Volumes volumes = MachineOptions().volumes;
   std::map<std::string, std::string> files;
   uint32_t processor_count = 1;
   uint64_t memory_bytes = MachineOptions().memory_bytes;

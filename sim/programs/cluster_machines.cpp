@@ -215,9 +215,10 @@ class MachineReader : public FieldReader {
       launch.volumes.clear();
       for (const std::string& path : data)
         refuse(group + ".data", add_volume(*image, path, launch.volumes));
-      // A VOLUME such as /run, where no disk can be, holds no data.
-      for (const std::string& path : image->config.volumes)
-        add_volume(*image, path, launch.volumes);
+      for (const std::string& path : image->config.volumes) {
+        const std::string error = add_volume(*image, path, launch.volumes);
+        if (!error.empty()) warn(group, "a VOLUME is lost at each start: " + error);
+      }
       launch.start.directory = image->top.resolve(
           image->is_folder() && !data.empty() ? data[0] : image->config.directory);
       if (launch.start.directory.empty()) launch.start.directory = "/";
@@ -291,8 +292,8 @@ class MachineReader : public FieldReader {
       if (!image) return;
       const Launch machine = node_machine(group, kind, image);
       next.start = machine.start;
-      for (const std::string& volume : machine.volumes)
-        refuse(field, add_volume(*launch.start.image, volume, launch.volumes));
+      for (const auto& volume : machine.volumes)
+        refuse(field, add_volume(*launch.start.image, volume.first, launch.volumes, image));
       read_commands(group, kind, next);
       arguments.erase(arguments.begin());
       if (arguments.empty()) arguments = words(group + ".run", kind.run());

@@ -83,7 +83,7 @@ std::string host_name_error(const std::string& name, const std::vector<std::stri
   if (small.size() > 63 || small.find_first_not_of("0123456789.") == std::string::npos ||
       is_among(small[0], ".-") ||
       small.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-_") != std::string::npos)
-    return excerpt(name) + " is no host name, which has up to 63 letters, digits, dots and dashes";
+    return excerpt(name) + " is no host name, which has up to 63 letters, digits, '.', '-' and '_'";
   const bool is_of_client = small.size() > 6 && small.starts_with("client") &&
                             small.find_first_not_of("0123456789", 6) == std::string::npos;
   if (is_of_client || small == "localhost") return fmt::format("the name {} is taken", name);

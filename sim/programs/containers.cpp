@@ -6,6 +6,7 @@
 
 #include "core/text.h"
 #include "sim/programs/real_files.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
 
@@ -67,11 +68,13 @@ std::string image_program_error(const Launch& launch, const std::string& name) {
     if (!path.starts_with('/')) path.insert(0, launch.start.directory + "/");
     const std::string resolved = image.top.resolve(path);
     const ImageEntry* entry = image.top.find(resolved);
+    const auto has_it = [&](const auto& volume) { return lies_within(resolved, volume.first); };
     const auto is_given = [&](const auto& file) {
       return image.top.resolve(file.first) == resolved;
     };
     if ((entry != nullptr && entry->is_program()) || std::ranges::any_of(launch.files, is_given) ||
-        lies_within(resolved, kClusterFolder))
+        lies_within(resolved, kClusterFolder) ||
+        (name.starts_with('/') && std::ranges::any_of(launch.volumes, has_it)))
       return {};
     exists |= entry != nullptr;
   }
@@ -82,22 +85,46 @@ std::string image_program_error(const Launch& launch, const std::string& name) {
                      printable(image.name));
 }
 
-std::string add_volume(const Image& image, const std::string& path,
-                       std::vector<std::string>& volumes) {
+std::string add_volume(const Image& image, const std::string& path, Volumes& volumes,
+                       const ImagePtr& source) {
   const std::string resolved = image.top.resolve(path);
-  bool is_possible = !resolved.empty() && resolved.size() < 256;
-  // The machine adds files to these.
+  const std::string refusal = fmt::format("the disk cannot be at {}, because ", excerpt(path));
   for (const std::string_view own : std::initializer_list<std::string_view>{
            "/dev", "/proc", "/sys", "/etc/hosts", "/usr/lib/libvoidstar.so", kSdkDirectory,
-           kClusterFolder})
-    is_possible &= !lies_within(resolved, own) && !lies_within(std::string(own), resolved);
-  for (std::string up = resolved; !up.empty(); up.resize(up.rfind('/')))
-    is_possible &= image.top.find(up) == nullptr || image.top.find(up)->is_directory();
-  if (!is_possible) return fmt::format("the disk cannot be at {}", excerpt(path));
-  if (std::ranges::any_of(volumes, [&](const auto& one) { return lies_within(resolved, one); }))
-    return {};
-  std::erase_if(volumes, [&](const auto& one) { return lies_within(one, resolved); });
-  volumes.push_back(resolved);
+           kClusterFolder}) {
+    if (lies_within(resolved, own) || lies_within(std::string(own), resolved))
+      return fmt::format("{}{} is the simulator's", refusal, own);
+  }
+  for (std::string up = resolved; !up.empty(); up.resize(up.rfind('/'))) {
+    if (image.top.find(up) != nullptr && !image.top.find(up)->is_directory())
+      return refusal + excerpt(up) + " is no folder";
+  }
+  const auto is_inside = [&](const auto& one) {
+    return !one.second && lies_within(one.first, resolved);
+  };
+  volumes.try_emplace(resolved, std::ranges::any_of(volumes, is_inside) ? nullptr : source);
+  return {};
+}
+
+std::string image_start_error(const ClusterSetup& setup) {
+  std::vector<const Launch*> launches;
+  for (const Launch& node : setup.nodes) {
+    if (node.prepare || (!launches.empty() && launches.back()->kind == node.kind)) continue;
+    launches.push_back(&node);
+    if (node.upgrade) launches.push_back(node.upgrade.get());
+  }
+  if (!setup.clients.empty()) launches.push_back(&setup.clients.front());
+  for (const Launch* launch : launches) {
+    if (!launch->start.image) continue;
+    const Params params;
+    EventQueue queue;
+    SimNetwork network(0, params.network(), 0, 1, 1, {}, queue);
+    SimTcp tcp(0, params, queue, network);
+    MachineOptions options{.tcp = &tcp};
+    setup.give_files(*launch, options);
+    const std::string error = Machine(options).start(launch->start);
+    if (!error.empty()) return printable(launch->start.image->name + ": " + error);
+  }
   return {};
 }
 

@@ -19,8 +19,11 @@ std::vector<std::string> image_command(const ImageConfig& config, std::vector<st
 // Returns why the launch's image cannot run this program, or "".
 std::string image_program_error(const Launch& launch, const std::string& name);
 
-// Adds a path of the image, unless another volume has it. Returns an error, or "".
-std::string add_volume(const Image& image, const std::string& path,
-                       std::vector<std::string>& volumes);
+// Adds a path of the image. Returns an error, or "".
+std::string add_volume(const Image& image, const std::string& path, Volumes& volumes,
+                       const ImagePtr& source = nullptr);
+
+// Loads each kind of program that has an image once. Returns why one cannot be loaded, or "".
+std::string image_start_error(const ClusterSetup& setup);
 
 }  // namespace tally::sim

@@ -4,6 +4,7 @@
 
 #include "sim/process/debugger/debugger.h"
 #include "sim/programs/cluster_file.h"
+#include "sim/programs/containers.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/programs/program_planner.h"
 #include "sim/programs/program_story.h"
@@ -20,6 +21,8 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
   if (const std::string problem = tracing_problem(); !problem.empty()) {
     return ClusterError{.text = problem, .is_environment = true};
   }
+  if (const std::string error = image_start_error(*setup); !error.empty())
+    return ClusterError{.text = path + ": " + error};
   subject = {};
   subject.make_cluster = [setup](const RunEnv& run) {
     return std::make_unique<ProcessCluster>(*setup, run);

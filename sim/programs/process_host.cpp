@@ -118,6 +118,8 @@ void ProcessHost::start_program() {
 void ProcessHost::destroy_node() {
   program_.machine().kill();
   failures_.report();
+  if (program_.machine().has_synced_in_root())
+    programs_.remarks["a server syncs files outside its volumes, which each start loses"] = 1;
   for (const auto& [name, action] : actions_) ++programs_.work.actions[name].unfinished;
   actions_.clear();
   probe_.reset();

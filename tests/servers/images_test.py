@@ -63,11 +63,21 @@ class ImageTest(ContainerTest):
                             faults=fault("KILL", 500) + fault("CRASH", 1000))
         self.assertEqual(lines, ["a s a b 70", "a s + + a b 70", "a s + + + + a b 70"])
         self.assertRegex(self.trace("--files", "files"),
-                         "(?s)fresh root lacks /opt/a, which it has synced.*power loss.*/logs/b")
+                         "(?s)fresh root lacks /opt/a, which it has synced.*power loss.*/logs/b"
+                         ".*remark: a server syncs files outside.*a VOLUME is lost at each start")
         self.assertEqual((self.folder / "files/n1/logs/a").read_text(), "+\n" * 3)
         self.assertEqual(self.script("echo $(cat /disk/seed); echo + >>/disk/seed; sync", count=3,
                                      top='model: "none" also_survives: WIPE',
                                      faults=fault("WIPE", 500)), ["s", "s"])
+
+    def test_volumes_in_volumes_and_of_an_upgrade(self):
+        self.image(BASE)
+        self.image(BASE, {"new/seed": ""}, name="new.tar", Volumes={"/new": {}})
+        self.assertEqual(self.script("echo /disk/* /new/* >/proc/1/fd/1",
+                                     'data: "/disk/wal" upgrade: "new.tar"'),
+                         ["/disk/wal /new/seed"])
+        self.nodes(IMAGE + 'prepare: "cp /bin/sleep /disk" run: "/disk/sleep 1000"')
+        self.trace()
 
     def test_the_root_is_writable_and_hides_the_computer(self):
         self.image(BASE, {"opt/full/a": "a\n", "etc/conf": "old\n"})
@@ -126,7 +136,7 @@ class ImageTest(ContainerTest):
                        cwd=self.folder, check=True)
         server = {"server": (self.folder / "server").read_bytes()}
         self.image(server, Cmd=["/server"])
-        self.assertIn('it needs "/lib/ld-own"', self.trace(codes=(5,)))
+        self.assertIn('it needs "/lib/ld-own"', self.trace(codes=(2,)))
         self.image(server, {"lib/ld-own": link("/musl"),
                             "musl": pathlib.Path("/lib/ld-musl-x86_64.so.1").read_bytes()},
                    Cmd=["/server"])
