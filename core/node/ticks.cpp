@@ -62,7 +62,7 @@ bool Ticks::is_replicated(LogIndex index) const {
 
 Time Ticks::deadline() const {
   const Raft& raft = *node_.raft;
-  if (!raft.is_leader() || raft.transfer_to() != kNoNode) return kNever;
+  if (!raft.takes_proposals()) return kNever;
   const FeatureLevel level = node_.state.feature_level();
   const bool raises = level < node_.config.raft.feature_level && level < raft.common_level();
   const LogTime due = level < FeatureLevel::k2 ? kEndOfLogTime : next_lifetime_tick();

@@ -41,7 +41,7 @@ Value Raft::quorum_value(Value own, Value least, Get get) const {
 }
 
 void Raft::on_propose(Propose& propose) {
-  if (!is_leader() || transfer_to() != kNoNode) {
+  if (!takes_proposals()) {
     out_->refused.push_back(propose.context);
     return;
   }

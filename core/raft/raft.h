@@ -364,6 +364,10 @@ class Raft {
   // Returns the follower to which this leader is handing leadership over. kNoNode: no transfer is
   // under way, or this node does not lead.
   NodeId transfer_to() const { return leadership_ ? leadership_->transfer_to : kNoNode; }
+  // A leader that is being removed takes none, because it might never learn their outcome.
+  bool takes_proposals() const {
+    return is_leader() && transfer_to() == kNoNode && members().find(id()) != nullptr;
+  }
   // Returns the members of the group according to this node's log. A change of the members applies
   // as soon as it is in the log, even if it is not committed yet (thesis §4.1).
   const Members& members() const { return members_history_.back().members; }

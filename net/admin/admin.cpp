@@ -468,9 +468,11 @@ std::string refused_nodes_text(const std::vector<NodeAnswer>& answers) {
 int status_command(const ClusterFlags& flags, const Cluster& cluster) {
   const auto answers = ask_status(cluster, status_timeout(flags));
   std::vector<GroupHealth> groups = survey_groups(flags, cluster, answers);
-  if (groups.front().exit == kExitDone) {
-    groups.front().problem = disputed_ports_text(answers);
-    if (!groups.front().problem.empty()) groups.front().exit = kExitViolation;
+  for (GroupHealth& group : groups) {
+    if (group.exit != kExitDone || group.ports_problem.empty()) continue;
+    group.problem = group.ports_problem;
+    group.exit = kExitViolation;
+    break;
   }
   const std::optional<std::string> word = word_for(groups);
   if (flags.json) {

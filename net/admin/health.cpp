@@ -36,7 +36,8 @@ std::vector<uint64_t> working_leaders(const std::vector<NodeAnswer>& answers) {
 GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
                         const std::vector<NodeAnswer>& answers) {
   const auto result = [&](int exit, const std::string& problem) {
-    return GroupHealth{group.group, group.identity()->value(), exit, problem};
+    return GroupHealth{group.group, group.identity()->value(), exit, problem,
+                       disputed_ports_text(answers)};
   };
   if (const std::string mixed = mixed_clusters_text(answers); !mixed.empty()) {
     return result(kExitViolation, mixed.substr(0, mixed.size() - 1));
@@ -113,6 +114,10 @@ std::string disputed_ports_text(const std::vector<NodeAnswer>& answers) {
         fmt::format("the {} ports serve different groups: {}. Give all nodes the same {}",
                     is_redis ? "Redis" : "HTTP", fmt::join(parts, ", "),
                     is_redis ? "--redis-group" : "--http-group"));
+  }
+  for (const NodeAnswer& answer : answers) {
+    const std::string& problem = answer.message.status().ports().address_problem();
+    if (!problem.empty()) texts.push_back(printable(problem));
   }
   return fmt::to_string(fmt::join(texts, "; "));
 }

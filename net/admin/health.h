@@ -15,6 +15,7 @@ struct GroupHealth {
   uint64_t identity = 0;  // 0: not known
   int exit = kExitDone;
   std::string problem = {};  // empty: the group has exactly one working leader
+  std::string ports_problem = {};
 };
 
 // Judges every group that the nodes host. `answers` are those for cluster.group, which comes first.
@@ -22,7 +23,8 @@ std::vector<GroupHealth> survey_groups(const ClusterFlags& flags, const Cluster&
                                        const std::vector<NodeAnswer>& answers);
 // Returns the word for --identity, or nullopt if the identity of a group is not known.
 std::optional<std::string> word_for(const std::vector<GroupHealth>& groups);
-// Says which nodes serve which groups at their ports for Redis or HTTP, if they disagree.
+// Says which nodes serve which groups at their ports for Redis or HTTP, if they disagree, and which
+// advertised addresses have a problem.
 std::string disputed_ports_text(const std::vector<NodeAnswer>& answers);
 // Prints the problems, and returns the exit code.
 int report_problems(const ClusterFlags& flags, const std::vector<GroupHealth>& groups);

@@ -76,7 +76,7 @@ void RedisCall::count() const {
 
 std::string RedisCall::redirect_error() const {
   if (parts.config.forward || parts.is_master()) return {};
-  const std::optional<HostAndPort> leader = HostAndPort::parse(parts.owner.redis_leader_address());
+  const std::optional<HostAndPort> leader = HostAndPort::parse(parts.followed_address());
   if (!leader) return std::string(kNoLeader);
   // Redis clients split the address at its last colon, and expect no brackets around IPv6.
   return fmt::format("MOVED {} {}:{}", key_slot(arguments.size() > 1 ? arguments[1] : ""),

@@ -78,8 +78,11 @@ void RedisConnections::stop() {
 }
 
 bool RedisConnections::has_answered() const {
-  return std::ranges::none_of(connections_, [](const auto& each) {
-    return each != nullptr && (each->waits_for_node() || each->resume_pending);
+  return std::ranges::none_of(connections_, [&](const auto& each) {
+    if (each == nullptr) return false;
+    return parts_.is_stopping()
+               ? each->waits_for_node() || each->resume_pending
+               : each->came_to_master && !each->bundle.empty() && !each->bundle.only_reads();
   });
 }
 
@@ -157,7 +160,9 @@ void RedisConnections::on_bytes(RedisConnection& connection, std::string_view by
   if (discards_input(connection)) return;
   connection.last_active_at = parts_.now;
   const RedisConfig& config = parts_.config;
-  if (config.credentials != nullptr && !config.allows_plain && !connection.has_tls()) {
+  if (parts_.probe != nullptr && parts_.probe->recognises(bytes)) {
+    connection.out += "+PONG\r\n";
+  } else if (config.credentials != nullptr && !config.allows_plain && !connection.has_tls()) {
     put_failure(
         parts_, connection,
         "ERR only connections with TLS are accepted here. Use the TLS option of your client");

@@ -37,8 +37,9 @@ class RedisConnections {
   // Returns true if no connection is left, not even a closed one with commands under way.
   bool is_empty() const { return free_indexes_.size() == connections_.size(); }
 
-  // Returns true if no command waits for its answer.
+  // Returns true if no fenced write waits for its answer, and at a stop no command at all.
   bool has_answered() const;
+  uint64_t next_id() const { return next_id_; }
 
   void add_subscriber(const RedisConnection& connection) { subscribers_.insert(connection.index); }
   // Lets `put` append messages to the replies of each connection that has subscriptions.

@@ -32,6 +32,17 @@ std::string permission_error(const RedisCall& call) {
       user->name, call.command.name, to_string(call.command.needs));
 }
 
+// Commands with a key or a session may be repeated, and so pass.
+bool meets_fence(const RedisParts& parts, const RedisConnection& connection,
+                 std::string_view name) {
+  if (connection.id >= parts.fence_id || !connection.came_to_master || connection.failed_count > 0)
+    return false;
+  const RedisCommand* command = find_redis_command(name);
+  return command != nullptr && (parts.config.forward || parts.is_master()) &&
+         (command->kind == RedisCommandKind::kIncrement || command->verb == RedisVerb::kMulti ||
+          command->verb == RedisVerb::kExec);
+}
+
 }  // namespace
 
 void RedisExecutor::execute_all(RedisConnection& connection, std::string_view bytes,
@@ -54,7 +65,8 @@ void RedisExecutor::execute_all(RedisConnection& connection, std::string_view by
       if (execute(connection, bytes.substr(parsed_.consumed), is_covered ? &pass : nullptr) ==
           RedisStep::kWait) {
         if (connection.is_busy()) break;
-        if (!asks_for_master(parsed_.arguments)) {
+        if (!asks_for_master(parsed_.arguments) &&
+            !meets_fence(parts_, connection, parsed_.arguments[0])) {
           reads_.hold(connection, bytes.size(), Duration::max());
         } else if (is_covered) {
           reads_.hold_again(connection, bytes.size(), kSentinelWaitMax);
@@ -106,6 +118,13 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, std::string_view r
     return call.refuse_and_log(error);
   }
   const bool needs_pass = pass == nullptr && !parts_.is_too_late_to_begin();
+  if (meets_fence(parts_, connection, command->name)) {
+    const bool pauses =
+        parts_.fence_id == RedisParts::kPausesAll && (needs_pass || awaits_master(pass));
+    if (pauses || connection.is_busy()) return RedisStep::kWait;
+    connection.closing = connection.must_linger = true;
+    return RedisStep::kDone;
+  }
   if (needs_pass && executes_reads(call)) return RedisStep::kWait;
   if (connection.transaction == nullptr && command->accepts_argument_count(call.arguments.size())) {
     switch (command->kind) {

@@ -11,6 +11,7 @@
 #include "core/limits.h"
 #include "core/session/replicated_state.h"
 #include "core/wire/message.h"
+#include "net/redis/address_probe.h"
 #include "net/redis/command_table.h"
 #include "net/redis/refusal.h"
 #include "net/redis/session_pool.h"
@@ -26,7 +27,8 @@ namespace tally {
 struct RedisConfig {
   NodeId node;
   ListenAddress listen;
-  uint64_t seed = 0;  // for the random part of the delay before a request is repeated
+  std::string advertised;  // empty: clients are sent to `listen`
+  uint64_t seed = 0;       // for the random part of the delay before a request is repeated
   // What a follower does with increments. True: it forwards them to the leader. False: it replies
   // with the error MOVED, which tells the client to connect to the leader.
   bool forward = true;
@@ -55,8 +57,10 @@ struct RedisConfig {
 struct RedisMaster {
   NodeId id;  // kNoNode: there is none, as far as this node knows
   std::string address;
-  bool is_disputed = false;  // there is none, because the members serve different groups
-  bool has_clients = false;  // some member has named a master to a client
+  bool is_disputed = false;      // there is none, because the members serve different groups
+  bool has_clients = false;      // some member has named a master to a client
+  bool has_subscribers = false;  // some member has had one
+  bool has_leader = false;
 };
 
 // The functions that RedisServer needs from the node in which it runs.
@@ -82,6 +86,7 @@ class RedisOwner {
   virtual std::string redis_address_of(NodeId /*node*/) const { return {}; }
   virtual const RedisMaster& redis_master() const = 0;
   virtual void on_master_named() {}
+  virtual void on_subscribed() {}
   // Fills in `status`, from which the server creates the reply to the command INFO.
   virtual void on_status_request(net::Status& status) = 0;
   // Writes a line to the node's text log. `text` has the form "event key=value ...".
@@ -115,6 +120,11 @@ struct RedisParts {
   std::array<Time, kRedisRefusalNames.size()> warn_at = {};
   // Until this time, a new client may come because Sentinel has named this node.
   Time named_until = {};
+  // Connections with lower ids that came to this node as the master begin no more plain writes.
+  // While no successor is known, this is kPausesAll, and they wait (see SentinelEvents).
+  static constexpr uint64_t kPausesAll = UINT64_MAX;
+  uint64_t fence_id = 0;
+  std::unique_ptr<AddressProbe> probe = {};
   Time now = {};
   // When the node was asked to stop, or kNever.
   Time stopping_since = kNever;
@@ -127,9 +137,14 @@ struct RedisParts {
   const Counters& counters() const {
     return static_cast<const Counters&>(owner.redis_state().machine());
   }
-  // A follower has this role only while the leader has no Redis port.
+  // A follower has this role only while clients cannot be sent to the leader.
   bool is_master() const {
-    return owner.redis_is_leader() || owner.redis_master().id == config.node;
+    const NodeId named = owner.redis_master().id;
+    return named == kNoNode ? owner.redis_is_leader() : named == config.node;
+  }
+  std::string followed_address() const {
+    const RedisMaster& master = owner.redis_master();
+    return master.id != kNoNode ? master.address : owner.redis_leader_address();
   }
   bool is_stopping() const { return stopping_since != kNever; }
   // Returns true if the node is so close to its exit that a new command might lose its answer.

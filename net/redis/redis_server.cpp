@@ -44,6 +44,8 @@ std::string RedisServer::start() {
   std::string error = reload_users();
   if (!error.empty()) return "--redis-users: " + error;
   error = listener_.start(parts_.config.listen);
+  if (error.empty() && !parts_.config.advertised.empty())
+    parts_.probe = std::make_unique<AddressProbe>(parts_.platform, parts_.config.advertised);
   return error.empty() ? error : "--redis-listen: " + error;
 }
 
@@ -60,6 +62,7 @@ std::string RedisServer::reload_users() {
 void RedisServer::stop(Time now) {
   parts_.now = now;
   parts_.stopping_since = now;
+  parts_.probe = nullptr;
   listener_.stop();
   connections_.stop();
 }

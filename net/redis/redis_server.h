@@ -61,8 +61,9 @@ class RedisServer final : public FrontEnd {
   void stop(Time now) override;
   bool has_stopped() const override { return connections_.is_empty(); }
 
-  // Returns true if no command waits for its answer.
-  bool has_answered() const { return connections_.has_answered(); }
+  // Returns true if no other master may be announced yet.
+  bool is_draining() const { return events_.is_draining(); }
+  const AddressProbe* probe() const { return parts_.probe.get(); }
   const RedisCounts& counts() const { return parts_.counts; }
 
   // REQUIRES: reply() was the last call.

@@ -143,8 +143,7 @@ bool asks_for_master(std::span<const std::string_view> arguments) {
 }
 
 HostAndPort followed_address(const RedisParts& parts) {
-  const RedisMaster& master = parts.owner.redis_master();
-  return address_in(master.id != kNoNode ? master.address : parts.owner.redis_leader_address());
+  return address_in(parts.followed_address());
 }
 
 void answer_sentinel(const RedisCall& call, std::string_view read_error) {
@@ -232,11 +231,32 @@ void answer_subscription(const RedisCall& call) {
   }
   connection.subscriptions =
       all.count() == 0 ? nullptr : std::make_unique<RedisSubscriptions>(std::move(all));
-  if (subscribes) connection.owner.add_subscriber(connection);
+  if (!subscribes) return;
+  connection.owner.add_subscriber(connection);
+  call.parts.owner.on_subscribed();
+}
+
+void SentinelEvents::move_fence() {
+  const RedisMaster& master = parts_.owner.redis_master();
+  const bool is_named = master.id == parts_.config.node;
+  if (is_named || parts_.now >= parts_.named_until) {
+    parts_.fence_id = 0;
+    was_last_master_ = is_named && master.has_subscribers;
+  } else if (was_last_master_ && master.has_leader &&
+             (parts_.fence_id != 0 || !parts_.is_stopping())) {
+    was_last_master_ = master.id == kNoNode;
+    parts_.fence_id = was_last_master_ ? RedisParts::kPausesAll : connections_.next_id();
+  }
+}
+
+bool SentinelEvents::is_draining() const {
+  if (parts_.is_stopping()) return !connections_.has_answered();
+  return was_last_master_ && is_down_ && (parts_.fence_id == 0 || !connections_.has_answered());
 }
 
 void SentinelEvents::publish() {
   if (parts_.is_master()) parts_.named_until = parts_.now + kConnectTime;
+  move_fence();
   const RedisMaster& master = parts_.owner.redis_master();
   if (master.id == kNoNode ? is_down_ : !is_down_ && master.address == address_) return;
   net::Status status;

@@ -28,6 +28,9 @@ void answer_sentinel(const RedisCall& call, std::string_view read_error);
 void answer_role(const RedisCall& call);
 void answer_subscription(const RedisCall& call);
 
+// At the announcement of a master, libraries drop their connections, and repeat what had no answer.
+// So a former master first answers the writes of their connections, and lets further ones wait.
+// Once it has a successor, they end their connection, and are not executed.
 class SentinelEvents {
  public:
   SentinelEvents(RedisParts& parts, RedisConnections& connections)
@@ -35,14 +38,17 @@ class SentinelEvents {
 
   // Tells the subscribers if the master has changed, gone or come back since the last call.
   void publish();
+  bool is_draining() const;
 
  private:
+  void move_fence();
   void publish(std::string_view channel, const std::string& text);
 
   RedisParts& parts_;
   RedisConnections& connections_;
   std::string address_;  // of the last master; empty: there has been none
   bool is_down_ = true;
+  bool was_last_master_ = false;  // of clients that listen for the next
 };
 
 }  // namespace tally

@@ -17,6 +17,7 @@ std::string FrontEnds::start_redis(const ListenAddress& address, HeldSessions& s
   RedisConfig config;
   config.node = options_.id;
   config.listen = address;
+  config.advertised = options_.redis_advertise;
   config.thresholds = options_.thresholds;
   config.seed = platform_.random_word();
   config.forward = options_.redis_forward;

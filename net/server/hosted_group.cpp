@@ -46,6 +46,11 @@ bool has_several_operations(const ClientRequest& request) {
   return !rest.empty();  // take_operation() has removed the first operation
 }
 
+bool is_removed(const Raft& raft) {
+  return raft.leader() == kNoNode && !raft.members().list().empty() &&
+         raft.members().find(raft.id()) == nullptr;
+}
+
 // Builds the Raft node's configuration from the server's options. Each call picks new random seeds.
 NodeConfig node_config(Platform& platform, const ServerOptions& options, const Identity& identity) {
   NodeConfig config;
@@ -245,7 +250,7 @@ Time HostedGroup::deadline(bool polls_clients) const {
                              disk().held() != DataDirectory::Held::kNothing;
   if (has_new_input_ || has_disk_work || may_send_withheld() || progress_.can_continue())
     return Time::min();
-  return std::min({node_deadline_, directory_.deadline(), transport_->deadline(),
+  return std::min({node_deadline_, directory_.deadline(), transport_->deadline(), ports_.deadline(),
                    batching_.hold_until(), polls_clients ? front_ends_.deadline() : kNever});
 }
 
@@ -265,7 +270,8 @@ void HostedGroup::begin_turn(Time at, bool had_events) {
   const bool may_have_request = had_events && !front_ends_.is_empty();
   // Run the Raft node only if it may have work to do, or if a deadline has passed.
   has_stepped_ = has_work || may_have_request ||
-                 at >= std::min({node_deadline_, front_ends_.deadline(), batching_.hold_until()});
+                 at >= std::min({node_deadline_, ports_.deadline(), front_ends_.deadline(),
+                                 batching_.hold_until()});
   if (!has_stepped_) return;
   const std::string error = step(at);
   if (failure_.empty()) failure_ = error;
@@ -332,7 +338,10 @@ std::string HostedGroup::after_step() {
     }
   }
   if (std::string error = check_history(); !error.empty()) return error;
-  if (ports_.step(node_->raft(), transport_->links(), port_state_)) progress_.report_soon();
+  const AddressProbe* probe =
+      front_ends_.redis() != nullptr ? front_ends_.redis()->probe() : nullptr;
+  if (ports_.step(at, node_->raft(), transport_->links(), port_state_, probe))
+    progress_.report_soon();
   if (const std::string text = ports_.take_warning(); !text.empty()) log_.line("warning", text);
   progress_.after_step(at, *node_, binding_batch(), *transport_);
   backup_source_->on_time(at);
@@ -415,6 +424,13 @@ void HostedGroup::route(Envelope&& envelope) {
   if (answer != nullptr) {
     const Outcome outcome = answer->outcome;
     if (FrontEnd* front_end = front_ends_.owner_of(envelope.to)) {
+      const bool lacks_leader =
+          answer->reason == Reason::kNotLeader || answer->reason == Reason::kNoMajority;
+      // No leader will ever call a removed node, so its ports must not wait for one.
+      if (lacks_leader && outcome == Outcome::kNotApplied && is_removed(node_->raft())) {
+        answer->outcome = Outcome::kRejected;
+        answer->reason = Reason::kNoMajority;
+      }
       if (front_end->on_response(envelope.to, std::move(*answer))) metrics_.on_answer(outcome);
       return;
     }
@@ -536,18 +552,20 @@ bool HostedGroup::has_stopped() const {
 
 void HostedGroup::stop() {
   if (!started_ || is_stopping()) return;
-  port_state_ = net::Ports::DRAINING;
+  is_stopping_ = true;
   front_ends_.stop();
   has_new_input_ = true;
   maybe_hand_over();
 }
 
-// A new leader makes clients of Sentinel drop their connections, so they get their answers first.
+// A new master makes clients of Sentinel drop their connections, so they get their answers first.
 void HostedGroup::maybe_hand_over() {
-  if (port_state_ != net::Ports::DRAINING) return;
-  if (front_ends_.redis() != nullptr && !front_ends_.redis()->has_answered()) return;
-  port_state_ = net::Ports::CLOSED;
-  has_new_input_ = true;
+  if (port_state_ == net::Ports::CLOSED) return;
+  net::Ports::State state = is_stopping() ? net::Ports::CLOSED : net::Ports::OPEN;
+  if (front_ends_.redis() != nullptr && front_ends_.redis()->is_draining())
+    state = net::Ports::DRAINING;
+  has_new_input_ |= std::exchange(port_state_, state) != state;
+  if (state != net::Ports::CLOSED) return;
   handing_over_ = node_->raft().is_leader() && node_->raft().members().voter_count() > 1;
   // Drop to the lowest priority, so that no leader hands leadership to this node while it is
   // shutting down.

@@ -150,6 +150,10 @@ class HostedGroup final : private Clock,
     ports_.on_master_named();
     has_new_input_ = true;
   }
+  void on_subscribed() override {
+    ports_.on_subscribed();
+    has_new_input_ = true;
+  }
   std::string redis_leader_address() const override {
     return redis_address_of(node_->raft().leader());
   }
@@ -160,7 +164,7 @@ class HostedGroup final : private Clock,
   void on_redis_event(const std::string& text) override { log_.event(text); }
 
   bool is_only_group() const { return process_.groups.size() == 1; }
-  bool is_stopping() const { return port_state_ != net::Ports::OPEN; }
+  bool is_stopping() const { return is_stopping_; }
   void maybe_hand_over();
   std::string step(Time at);
   std::string after_step();
@@ -182,7 +186,8 @@ class HostedGroup final : private Clock,
   const std::unique_ptr<StateMachine> machine_;
   const bool has_counters_;  // machine_ consists of counters
   const Time started_at_;
-  net::Ports::State port_state_ = net::Ports::OPEN;  // changes after stop()
+  net::Ports::State port_state_ = net::Ports::OPEN;
+  bool is_stopping_ = false;
   bool handing_over_ = false;
   size_t unanswered_count_ = 0;  // the requests of clients at Tally's own port
   std::string failure_;

@@ -24,10 +24,27 @@ std::optional<std::string> agreed_group(const std::vector<std::string>& groups) 
   return groups.empty() ? std::optional<std::string>("") : std::nullopt;
 }
 
+std::string address_problem(const Raft& raft, const PeerLinks& links, const AddressProbe* probe) {
+  if (probe == nullptr || probe->leads_here()) return {};
+  const std::string_view address = links.redis_address(raft.id());
+  for (const Member& member : raft.members().list()) {
+    if (member.id == raft.id() || links.redis_address(member.id) != address) continue;
+    return fmt::format(
+        "node {} advertises the same Redis address as node {}, {}. Give each node its own "
+        "--redis-advertise",
+        raft.id().value(), member.id.value(), address);
+  }
+  if (!probe->is_dead()) return {};
+  return fmt::format("the Redis address of node {}, {} (--redis-advertise), no longer answers",
+                     raft.id().value(), address);
+}
+
 }  // namespace
 
 ServedPorts::ServedPorts(const ServerOptions& options, std::string group)
-    : group_(std::move(group)) {
+    : group_(std::move(group)),
+      reading_time_(
+          std::min<Duration>(options.election_timeout_min / 5, std::chrono::milliseconds(100))) {
   const bool has_choice = !options.groups.empty();
   if (!options.redis_listen.empty())
     own_.set_redis_group(has_choice ? options.redis_group : group_);
@@ -36,6 +53,7 @@ ServedPorts::ServedPorts(const ServerOptions& options, std::string group)
 
 bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
   master_.has_clients |= progress.ports().has_sentinel_clients();
+  master_.has_subscribers |= progress.ports().has_subscribers();
   const auto old = reports_.extract(peer);
   if (progress.has_ports()) reports_.emplace(peer, progress.ports());
   has_new_report_ |= old.empty()
@@ -74,38 +92,54 @@ void ServedPorts::count_groups(const Raft& raft) {
 }
 
 // Clients drop their connections when the master changes, and repeat what had no answer. So the
-// master changes only if it must, and one that stops has no successor until it has answered.
+// master changes only if it must, and has no successor until it has answered.
 NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
-  const auto state = [&](NodeId node) {
-    if (links.redis_address(node).empty()) return net::Ports::CLOSED;
-    if (node == raft.id()) return own_.state();
-    if (!links.is_accepted_by(node)) return net::Ports::CLOSED;
-    const auto report = reports_.find(node);
-    return report == reports_.end() ? net::Ports::OPEN : report->second.state();
+  const auto report_of = [&](NodeId node) -> const net::Ports& {
+    if (node == raft.id()) return own_;
+    return reports_.contains(node) ? reports_.at(node) : net::Ports::default_instance();
   };
-  if (last_master_ != raft.leader() && state(last_master_) == net::Ports::DRAINING) return kNoNode;
-  if (!links.redis_address(raft.leader()).empty()) {
+  const auto state = [&](NodeId node) {
+    const auto is_silent = [&](const Raft::Follower& each) {
+      return each.id == node && each.is_silent;
+    };
+    const bool is_there = node == raft.id() || (links.is_accepted_by(node) &&
+                                                std::ranges::none_of(raft.followers(), is_silent));
+    return is_there && !links.redis_address(node).empty() ? report_of(node).state()
+                                                          : net::Ports::CLOSED;
+  };
+  if (state(last_master_) == net::Ports::DRAINING) return kNoNode;
+  if (!links.redis_address(raft.leader()).empty() &&
+      report_of(raft.leader()).address_problem().empty()) {
     return state(raft.leader()) == net::Ports::OPEN ? raft.leader() : kNoNode;
   }
+  // If all addresses have a problem, the probes may be wrong, and any master is better than none.
+  const auto rank = [&](NodeId node) {
+    return std::tuple(report_of(node).address_problem().empty(), node == last_master_,
+                      node == raft.leader());
+  };
   NodeId chosen;
   for (const Member& member : raft.members().list()) {
     if (state(member.id) != net::Ports::OPEN) continue;
-    const bool is_silent = std::ranges::any_of(raft.followers(), [&](const Raft::Follower& each) {
-      return each.id == member.id && each.is_silent;
-    });
-    if (!is_silent && (chosen == kNoNode || member.id == last_master_)) chosen = member.id;
+    if (chosen == kNoNode || rank(member.id) > rank(chosen)) chosen = member.id;
   }
   return chosen;
 }
 
-bool ServedPorts::step(const Raft& raft, const PeerLinks& links, net::Ports::State state) {
+bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,
+                       const AddressProbe* probe) {
   if (std::exchange(has_new_report_, false) || members_index_ != raft.members_index()) {
     count_groups(raft);
   }
+  const std::string problem = address_problem(raft, links, probe);
   const bool has_new_state =
+      own_.address_problem() != problem || own_.has_subscribers() != master_.has_subscribers ||
       own_.state() != state || own_.has_sentinel_clients() != master_.has_clients;
   own_.set_state(state);
   own_.set_has_sentinel_clients(master_.has_clients);
+  own_.set_has_subscribers(master_.has_subscribers);
+  if (has_new_state) own_.set_address_problem(problem);
+  master_.has_leader = raft.leader() != kNoNode;
+  const Time names_at = std::min(std::exchange(names_at_, kNever), now + reading_time_);
   const auto told = reports_.find(raft.leader());
   if (master_.is_disputed || raft.leader() == kNoNode) {
     master_.id = kNoNode;
@@ -115,6 +149,12 @@ bool ServedPorts::step(const Raft& raft, const PeerLinks& links, net::Ports::Sta
     master_.address = told->second.master_address();
   } else {
     master_.id = choose(raft, links);
+    const bool is_another =
+        master_.id != kNoNode && last_master_ != kNoNode && master_.id != last_master_;
+    if (is_another && master_.has_subscribers && now < names_at) {
+      master_.id = kNoNode;
+      names_at_ = names_at;
+    }
     master_.address = links.redis_address(master_.id);
   }
   if (master_.id != kNoNode) last_master_ = master_.id;

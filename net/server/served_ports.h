@@ -2,8 +2,8 @@
 // them is the master for clients of Sentinel (docs/redis.md).
 //
 // The leader chooses the master, and the others repeat its choice, so all name the same one. It
-// chooses itself, unless it has no Redis port for the group. The nodes exchange net::Ports for
-// this.
+// chooses itself, unless it has no Redis port for the group, or its address has a problem. The
+// nodes exchange net::Ports for this.
 #pragma once
 
 #include <map>
@@ -23,21 +23,29 @@ class ServedPorts {
   // Returns true if step() must be called.
   bool on_progress(NodeId peer, const net::LogProgress& progress);
   void on_master_named() { master_.has_clients = true; }
+  void on_subscribed() { master_.has_subscribers = true; }
   // Call this after each step. Returns true if own() has changed.
-  bool step(const Raft& raft, const PeerLinks& links, net::Ports::State state);
+  bool step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,
+            const AddressProbe* probe);
+  Time deadline() const { return names_at_; }
 
   const net::Ports& own() const { return own_; }
   const RedisMaster& master() const { return master_; }
   // Says why clients should avoid a port that serves this group here. Empty if there is no reason.
   const std::string& problem() const { return problem_; }
-  // Returns problem() once, after it has changed.
-  std::string take_warning() { return problem_ == warned_ ? "" : warned_ = problem_; }
+  // Returns problem(), or that of the address, once after it has changed.
+  std::string take_warning() {
+    const std::string& text = problem_.empty() ? own_.address_problem() : problem_;
+    return text == warned_ ? "" : warned_ = text;
+  }
 
  private:
   void count_groups(const Raft& raft);
   NodeId choose(const Raft& raft, const PeerLinks& links) const;
 
   const std::string group_;
+  const Duration reading_time_;  // for the clients of a former master, to take its last answers
+  Time names_at_ = kNever;
   net::Ports own_;
   std::map<NodeId, net::Ports> reports_;  // peers before release 0.5.0 send none
   bool has_new_report_ = true;

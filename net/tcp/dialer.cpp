@@ -41,7 +41,8 @@ std::optional<Dialer::Result> Dialer::start(const std::string& address) {
   untried_ = {*number};
   if (try_next_address()) return std::nullopt;
   return Result{.error = fmt::format("cannot connect to {}: {}", address, to_string(failure_)),
-                .was_refused = failure_ == SocketStatus::kRefused};
+                .was_refused = failure_ == SocketStatus::kRefused,
+                .lacks_resources = failure_ == SocketStatus::kNoResources};
 }
 
 void Dialer::on_resolved(Resolved resolved) {

@@ -27,6 +27,7 @@ class Dialer {
     std::string error = {};
     bool was_refused = false;      // no process listens at the address
     bool is_host_unknown = false;  // the name could not be looked up
+    bool lacks_resources = false;
   };
   // May destroy the dialer. The socket of the result must be given a new watcher, or be destroyed.
   using OnDone = std::function<void(Result result)>;

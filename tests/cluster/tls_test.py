@@ -456,7 +456,8 @@ def test_a_public_port_requires_tls_or_the_insecure_flag():
             return done.stderr
 
         listen = ("--listen", f"0.0.0.0:{port}")
-        redis = ("--redis-listen", f"0.0.0.0:{redis_port}", "--redis-advertise", "host:1")
+        redis = ("--redis-listen", f"0.0.0.0:{redis_port}",
+                 "--redis-advertise", f"127.0.0.1:{redis_port}")
         for flags in (listen, redis):
             said = refused(*flags)
             expect(flags[1] in said and "--tls" in said and "--insecure" in said, said)

@@ -454,10 +454,10 @@ TEST_F(RedisTest, AStoppingServerEndsSubscriptionsAfterItsLastAnswer) {
   step();
   server_->stop(monotonic_now());
   step();
-  EXPECT_FALSE(server_->has_answered() || is_closed(fds_.front()));
+  EXPECT_FALSE(!server_->is_draining() || is_closed(fds_.front()));
   serve();
   EXPECT_EQ(receive(fd), ":1\r\n");
-  EXPECT_TRUE(server_->has_answered() && !is_closed(fds_.front()));
+  EXPECT_TRUE(!server_->is_draining() && !is_closed(fds_.front()));
   shutdown(fd, SHUT_WR);
   step();
   EXPECT_TRUE(is_closed(fds_.front()));

@@ -15,6 +15,7 @@
 #include "sim/plan/plan.h"
 #include "sim/plan/progress.h"
 #include "sim/plan/step_faults.h"
+#include "sim/tally/plan/planned_changes.h"
 #include "sim/tally/plan/rare_paths.h"
 #include "sim/tally/plan/strain.h"
 #include "sim/tally/plan/variations.h"
@@ -208,7 +209,10 @@ class TallyPlanner final : public Planner {
     Params params = calm();
     if (asked.swarm()) {
       params = draw_params(seed, level_of(asked, seed), asked.params().groups());
-      params = with_own_draws(seed, with_strain(seed, with_drawn_length(seed, params)));
+      params = with_drawn_length(seed, params);
+      params = draws_planned_changes(seed, params)
+                   ? with_planned_changes(seed, with_own_draws(seed, params))
+                   : with_own_draws(seed, with_strain(seed, params));
     }
     if (!subject.has_counters(asked.params())) {
       params.set_groups(1);  // only counters can run beside other groups

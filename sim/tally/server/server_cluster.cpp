@@ -4,7 +4,9 @@
 #include <optional>
 
 #include "sim/raft/message_narrator.h"
+#include "sim/tally/plan/planned_changes.h"
 #include "sim/tally/server/clients/careless_client.h"
+#include "sim/tally/server/clients/failover_client.h"
 #include "sim/tally/server/clients/last_round.h"
 #include "sim/tally/server/clients/monitor.h"
 #include "sim/tally/server/clients/quota_client.h"
@@ -48,6 +50,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     careless_client_->stop();
     quota_client_->stop();
     sentinel_client_->stop();
+    failover_client_.reset();
     table_client_->stop();
     scripted_client_->stop();
     inspector_->stop();
@@ -73,6 +76,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     careless_client_.emplace(clients_->own_machine());
     quota_client_.emplace(clients_->own_machine(), hosts_, oracles_);
     sentinel_client_.emplace(clients_->own_machine(), oracles_);
+    if (env_.workload.has_counters() && has_only_planned_changes(env_.params, run_.spec.plan))
+      failover_client_.emplace(clients_->own_machine());
     table_client_.emplace(clients_->own_machine());
     tallyctl_client_.emplace(clients_->own_machine(), hosts_);
     scripted_client_.emplace(clients_->own_machine());
@@ -86,6 +91,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     administrator_->on_wake();
     monitor_->on_wake();
     careless_client_->on_wake();
+    if (failover_client_) failover_client_->on_wake();
     if (are_clients_on_) {
       quota_client_->on_wake();
       sentinel_client_->on_wake();
@@ -195,6 +201,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   std::optional<CarelessClient> careless_client_;
   std::optional<QuotaClient> quota_client_;
   std::optional<SentinelClient> sentinel_client_;
+  std::optional<FailoverClient> failover_client_;
   std::optional<TableClient> table_client_;
   std::optional<TallyctlClient> tallyctl_client_;
   std::optional<ScriptedClient> scripted_client_;

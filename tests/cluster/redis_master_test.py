@@ -1,0 +1,188 @@
+#!/usr/bin/env python3
+"""Tests that planned changes of the master count exactly, and that no bad address stays named."""
+
+import contextlib
+import select
+import socket
+import sys
+import threading
+import time
+
+from cluster import FAST, SMALL_FILES, Cluster, expect, expect_within, free_ports, run_tests
+from cluster import wait_for
+from redis_clients_test import BIN, PATIENCE, Client
+from redis_failover_test import ask, master_at
+
+
+def named_port(cluster, *nodes):
+    """Returns the port that all these nodes name, or None."""
+    named = {master_at(cluster, node) for node in nodes or cluster.ids}
+    return int(named.pop().split()[1]) if len(named) == 1 and "" not in named else None
+
+
+class Dropper(threading.Thread):
+    """Eight busy callers that drop their connections at +switch-master, as those of go-redis do."""
+
+    def __init__(self, cluster, sentinel):
+        super().__init__(daemon=True)
+        self.cluster, self.count, self.longest_pause, self.is_on = cluster, 0, 0, True
+        self.events = Client(cluster.redis_ports[sentinel])
+        self.events.ask("SUBSCRIBE +switch-master")
+        self.port = wait_for(lambda: named_port(cluster, sentinel), "a master")
+
+    def run(self):
+        callers, counted_at = [], time.monotonic()
+        while callers or self.is_on:
+            if not callers:
+                callers = [socket.create_connection(("127.0.0.1", self.port)) for _ in range(8)]
+                for caller in callers:
+                    caller.sendall(b"INCR a\r\n")
+                waiting = list(callers)
+            for ready in select.select([*waiting, self.events.socket], [], [])[0]:
+                if ready is self.events.socket:
+                    self.port = int(ready.recv(4096).split()[-1])
+                    while callers:
+                        callers.pop().close()
+                elif not ready.recv(4096).startswith(b":"):
+                    waiting.remove(ready)
+                else:
+                    self.count += 1
+                    self.longest_pause = max(self.longest_pause, time.monotonic() - counted_at)
+                    counted_at = time.monotonic()
+                    if self.is_on:
+                        ready.sendall(b"INCR a\r\n")
+                    else:
+                        waiting.remove(ready)
+                        callers.remove(ready)
+
+    def counts_at(self, node):
+        wait_for(lambda: self.port == self.cluster.redis_ports[node], f"node {node} is announced")
+        before = self.count
+        wait_for(lambda: self.count > before + 20, "the callers count")
+
+    def __enter__(self):
+        self.start()
+        return self
+
+    def __exit__(self, kind, *_rest):
+        self.is_on = False
+        if kind is None:
+            self.join(PATIENCE)
+            total = int(self.cluster.ctl("get", "a").stdout)
+            expect(total == self.count, f"{self.count} increments have counted {total}")
+
+
+class Advertising(Cluster):
+    def __init__(self, port_of):
+        super().__init__(BIN, flags=FAST, redis=True)
+        self.port_of = port_of
+
+    def command(self, node, *more):
+        return super().command(node, *more, "--priority", "200" if node == 1 else "100",
+                               "--redis-advertise", f"127.0.0.1:{self.port_of(self, node)}")
+
+
+@contextlib.contextmanager
+def sidecar(listener, port):
+    """Passes on one question of each connection. Yields the list of the answers."""
+    answers, ended = [], threading.Event()
+
+    def serve():
+        while not ended.is_set():
+            with contextlib.suppress(OSError), listener.accept()[0] as near, \
+                    socket.create_connection(("127.0.0.1", port), 1) as far:
+                far.sendall(near.recv(4096))
+                answers.append(far.recv(4096))
+                near.sendall(answers[-1])
+    listener.settimeout(0.05)
+    thread = threading.Thread(target=serve, daemon=True)
+    thread.start()
+    yield answers
+    ended.set()
+    thread.join()
+
+
+def transfer(cluster, node):
+    wait_for(lambda: cluster.ctl("transfer", str(node), code=None).returncode == 0, "a transfer")
+
+
+def test_transfers_are_exact_and_quick_beside_a_client_that_never_reads():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        leader = cluster.wait_leader()
+        with Dropper(cluster, leader) as dropper, Client(cluster.redis_ports[leader]) as deaf:
+            deaf.socket.setblocking(False)
+            deaf.socket.send(b"COMMAND\r\n" * 2000 + b"INCR b\r\nPING\r\n" * 20_000)
+            for _ in range(4):
+                dropper.counts_at(leader)
+                transfer(cluster, leader := leader % 3 + 1)
+            dropper.counts_at(leader)
+        expect_within(1, dropper.longest_pause, "the longest pause")
+
+
+def test_a_priority_and_a_removal_are_exact_and_the_removed_refuses_at_once():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        leader = cluster.wait_leader()
+        preferred = leader % 3 + 1
+        cluster.stop(preferred)
+        with Dropper(cluster, leader) as dropper:
+            dropper.counts_at(leader)
+            cluster.start(preferred, "--priority", "200")
+            dropper.counts_at(preferred)
+            cluster.ctl("members", "remove", str(preferred))
+            dropper.counts_at(cluster.wait_leader(other_than=preferred))
+            began = time.monotonic()
+            for line in "INCR a", "GET a", "TALLY.INCRBY a 1 ONCE key":
+                said = ask(cluster, preferred, line)
+                expect(said.startswith("-CLUSTERDOWN NOT_APPLIED"), said)
+            expect_within(1, time.monotonic() - began, "the refusals")
+
+
+def test_only_plain_writes_beside_subscribers_lose_their_connection():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        for reply in b":1\r\n", b"":
+            old = cluster.wait_leader()
+            wait_for(lambda: named_port(cluster), "a master")
+            with Client(cluster.redis_ports[old]) as client:
+                client.ask("PING")
+                transfer(cluster, new := old % 3 + 1)
+                wait_for(lambda: named_port(cluster) == cluster.redis_ports[new], "the next")
+                expect(client.ask("TALLY.INCRBY b 1 ONCE key") == b":1\r\n", "a key passes")
+                expect(client.ask("EXISTS b") == b":1\r\n", "a read passes")
+                expect(client.ask("INCR a") == reply, f"INCR gets {reply}")
+            ask(cluster, new, "SUBSCRIBE +switch-master")
+        expect(ask(cluster, old, "INCR a") == ":2", "a new connection counts")
+
+
+def test_an_address_that_dies_is_not_named_but_one_behind_a_nat_is():
+    (port,) = free_ports(1)
+    with Advertising(lambda own, node: port if node == 1 else own.redis_ports[node]) as cluster:
+        wait_for(lambda: named_port(cluster) == port, "node 1 is named")
+        time.sleep(2.5)
+        wait_for(lambda: named_port(cluster) == port, "an address that never answered stays")
+        with socket.create_server(("127.0.0.1", port)) as listener:
+            for hangs in True, False:
+                with sidecar(listener, cluster.redis_ports[1]) as answers:
+                    wait_for(lambda: len(answers) > 1 and named_port(cluster) == port, "node 1")
+                    wait_for(lambda: cluster.ctl("status", code=None).returncode == 0, "status")
+                if not hangs:
+                    listener.close()
+                began = time.monotonic()
+                master = wait_for(lambda: next((node for node in (2, 3) if named_port(cluster)
+                                                == cluster.redis_ports[node]), None), "another")
+                expect_within(5, time.monotonic() - began, "naming another master")
+                expect(ask(cluster, master, "ROLE").startswith("master"), "it has that role")
+                wait_for(lambda: f"node 1, 127.0.0.1:{port} (--redis-advertise), no longer answers"
+                         in cluster.ctl("status", code=None).stderr, "status says why")
+
+
+def test_an_address_that_all_advertise_leads_to_the_master():
+    with Advertising(lambda own, _node: own.redis_ports[3]) as cluster:
+        wait_for(lambda: cluster.leader() == 1 and ask(cluster, 3, "ROLE").startswith("master"),
+                 "node 1 leads, and node 3 is the master")
+        words = "node 1 advertises the same Redis address"
+        wait_for(lambda: words in cluster.ctl("status", code=None).stderr, "status says why")
+        expect(words in cluster.log(1), cluster.log(1))
+
+
+if __name__ == "__main__":
+    sys.exit(run_tests(BIN, globals()))
