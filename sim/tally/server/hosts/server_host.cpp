@@ -183,6 +183,7 @@ void ServerHost::note_if_able() {
                        node().raft().leader() != kNoNode &&
                        node().state().applied_index() != LogIndex(0) && !node().is_disk_full() &&
                        node().state().applied_index() >= lag_.overdue_in(node().raft().term());
+  if (has_node() && node().raft().is_leader()) led_at_ = env_.queue.now();
   if (is_able) able_at_ = env_.queue.now();
 }
 
