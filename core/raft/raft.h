@@ -364,9 +364,11 @@ class Raft {
   // Returns the follower to which this leader is handing leadership over. kNoNode: no transfer is
   // under way, or this node does not lead.
   NodeId transfer_to() const { return leadership_ ? leadership_->transfer_to : kNoNode; }
+  // False from the first step of its removal on.
+  bool is_listed() const { return std::ranges::count(members().list(), id(), &Member::id) > 0; }
   // A leader that is being removed takes none, because it might never learn their outcome.
   bool takes_proposals() const {
-    return is_leader() && transfer_to() == kNoNode && members().find(id()) != nullptr;
+    return is_leader() && transfer_to() == kNoNode && is_listed();
   }
   // Returns the members of the group according to this node's log. A change of the members applies
   // as soon as it is in the log, even if it is not committed yet (thesis §4.1).

@@ -146,7 +146,7 @@ void RecordsServer::on_query_done(const ClientResponse& response) {
   const uint64_t client = response.request_id;
   Job& job = jobs_.at(client);
   // A valid query is rejected if the records have changed since its parameter "version".
-  if (response.outcome == Outcome::kRejected && response.reason != Reason::kNoMajority) {
+  if (response.outcome == Outcome::kRejected) {
     return finish(client, http_error(409, response.error_msg));
   }
   if (response.outcome != Outcome::kOk) {

@@ -2,12 +2,25 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 namespace tally {
+namespace {
+
+constexpr std::string_view kFromOtherNode = "+OTHER\r\n";
+
+}  // namespace
+
+std::string_view AddressProbe::answer(std::string_view ping, AddressProbe* own) {
+  if (own == nullptr || !own->ping_.starts_with(ping)) return kFromOtherNode;
+  own->reach_ = Reach::kOwnPort;
+  return "+PONG\r\n";
+}
 
 AddressProbe::AddressProbe(Platform& platform, std::string address)
     : platform_(platform),
       address_(std::move(address)),
-      ping_(fmt::format("*2\r\n$4\r\nPING\r\n$16\r\n{:016x}\r\n", platform.random_word())) {
+      ping_(fmt::format("{}{:016x}\r\n", kPingHead, platform.random_word())) {
   begin();
 }
 
@@ -28,7 +41,8 @@ void AddressProbe::begin() {
 }
 
 void AddressProbe::on_ready(Events /*events*/) {
-  const SocketStatus status = socket_->receive(256).status;
+  const auto [status, bytes] = socket_->receive(256);
+  if (status == SocketStatus::kOk) has_met_other_node_ = bytes == kFromOtherNode;
   if (status == SocketStatus::kOk) reach_ = std::max(reach_, Reach::kAnswer);
   if (status != SocketStatus::kWouldBlock) end();
 }

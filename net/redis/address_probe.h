@@ -4,8 +4,6 @@
 // address is dead only if it does less than it has done before.
 #pragma once
 
-#include <algorithm>
-
 #include "net/tcp/dialer.h"
 
 namespace tally {
@@ -14,11 +12,12 @@ class AddressProbe final : private Watcher {
  public:
   AddressProbe(Platform& platform, std::string address);
 
-  // Call this with what arrives at the node's own Redis port. Returns true if it is the PING.
-  bool recognises(std::string_view bytes) {
-    if (bytes == ping_) reach_ = Reach::kOwnPort;
-    return bytes == ping_;
-  }
+  static constexpr std::string_view kPingHead = "*2\r\n$4\r\nPING\r\n$30\r\n\x01tallyd-probe-";
+  // Returns the reply to the PING of any node's probe. `own` may be null.
+  static std::string_view answer(std::string_view ping, AddressProbe* own);
+
+  bool has_never_connected() const { return !leads_here() && usual_reach_ == Reach::kNothing; }
+  bool leads_elsewhere() const { return !leads_here() && has_met_other_node_; }
   bool is_dead() const { return miss_count_ >= kInARow; }
   bool leads_here() const { return stray_count_ < kInARow; }
 
@@ -38,6 +37,7 @@ class AddressProbe final : private Watcher {
   Reach usual_reach_ = Reach::kNothing;
   uint64_t miss_count_ = 0;
   uint64_t stray_count_ = 0;
+  bool has_met_other_node_ = false;
   Time next_at_;
   std::unique_ptr<Dialer> dialer_;
   std::unique_ptr<Socket> socket_;

@@ -160,8 +160,8 @@ void RedisConnections::on_bytes(RedisConnection& connection, std::string_view by
   if (discards_input(connection)) return;
   connection.last_active_at = parts_.now;
   const RedisConfig& config = parts_.config;
-  if (parts_.probe != nullptr && parts_.probe->recognises(bytes)) {
-    connection.out += "+PONG\r\n";
+  if (bytes.starts_with(AddressProbe::kPingHead)) {
+    connection.out += AddressProbe::answer(bytes, parts_.probe.get());
   } else if (config.credentials != nullptr && !config.allows_plain && !connection.has_tls()) {
     put_failure(
         parts_, connection,

@@ -38,7 +38,7 @@ bool meets_fence(const RedisParts& parts, const RedisConnection& connection,
   if (connection.id >= parts.fence_id || !connection.came_to_master || connection.failed_count > 0)
     return false;
   const RedisCommand* command = find_redis_command(name);
-  return command != nullptr && (parts.config.forward || parts.is_master()) &&
+  return command != nullptr &&
          (command->kind == RedisCommandKind::kIncrement || command->verb == RedisVerb::kMulti ||
           command->verb == RedisVerb::kExec);
 }

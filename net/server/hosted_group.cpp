@@ -46,9 +46,11 @@ bool has_several_operations(const ClientRequest& request) {
   return !rest.empty();  // take_operation() has removed the first operation
 }
 
-bool is_removed(const Raft& raft) {
-  return raft.leader() == kNoNode && !raft.members().list().empty() &&
-         raft.members().find(raft.id()) == nullptr;
+// A follower may miss its own removal, and see only that the others refuse it.
+bool is_removed(const Raft& raft, const PeerLinks& links) {
+  if (raft.is_leader() || raft.members().list().empty()) return false;
+  if (raft.leader() != kNoNode && links.is_accepted_by(raft.leader())) return false;
+  return !raft.is_listed() || links.is_refused_by_most();
 }
 
 // Builds the Raft node's configuration from the server's options. Each call picks new random seeds.
@@ -424,13 +426,6 @@ void HostedGroup::route(Envelope&& envelope) {
   if (answer != nullptr) {
     const Outcome outcome = answer->outcome;
     if (FrontEnd* front_end = front_ends_.owner_of(envelope.to)) {
-      const bool lacks_leader =
-          answer->reason == Reason::kNotLeader || answer->reason == Reason::kNoMajority;
-      // No leader will ever call a removed node, so its ports must not wait for one.
-      if (lacks_leader && outcome == Outcome::kNotApplied && is_removed(node_->raft())) {
-        answer->outcome = Outcome::kRejected;
-        answer->reason = Reason::kNoMajority;
-      }
       if (front_end->on_response(envelope.to, std::move(*answer))) metrics_.on_answer(outcome);
       return;
     }
@@ -495,6 +490,15 @@ void HostedGroup::submit_or_hold_request(Envelope&& envelope) {
 }
 
 void HostedGroup::on_redis_request(Envelope&& envelope) {
+  if (is_removed(node_->raft(), transport_->links())) {
+    // No leader will call, so this refusal is final, and the port does not ask again.
+    ClientResponse refusal;
+    refusal.request_id = std::get<ClientRequest>(envelope.message).request_id;
+    refusal.outcome = Outcome::kRejected;
+    refusal.reason = Reason::kNoMajority;
+    front_ends_.redis()->on_response(envelope.from, std::move(refusal));
+    return;
+  }
   if (!is_read(std::get<ClientRequest>(envelope.message)))
     metrics_.on_request(true, [this] { return now(); });
   submit_or_hold_request(std::move(envelope));
@@ -521,6 +525,7 @@ std::string HostedGroup::on_transfer_command(NodeId to) {
 
 std::string HostedGroup::on_members_command(const net::MembersCommand& command) {
   has_new_input_ = true;
+  if (started_ && ports_.must_move_master(now(), node_->raft(), command)) return "the clients of Sentinel are moving to another master: try again in a moment";
   return started_ ? change_members(*node_, command, options_.members, node_file_)
                   : "the node is not the leader";
 }

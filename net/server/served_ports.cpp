@@ -12,6 +12,8 @@
 namespace tally {
 namespace {
 
+constexpr Duration kMovingTime = std::chrono::seconds(1);
+
 // `groups` has an element for each member with such a port, which is empty if the member has not
 // told its group. Returns the group that all others name, or else that of a majority, or nullopt.
 std::optional<std::string> agreed_group(const std::vector<std::string>& groups) {
@@ -34,9 +36,9 @@ std::string address_problem(const Raft& raft, const PeerLinks& links, const Addr
         "--redis-advertise",
         raft.id().value(), member.id.value(), address);
   }
-  if (!probe->is_dead()) return {};
-  return fmt::format("the Redis address of node {}, {} (--redis-advertise), no longer answers",
-                     raft.id().value(), address);
+  if (!probe->is_dead() && !probe->leads_elsewhere()) return {};
+  return fmt::format("the Redis address of node {}, {} (--redis-advertise), {}",
+                     raft.id().value(), address, probe->is_dead() ? "no longer answers" : "leads to another node");
 }
 
 }  // namespace
@@ -60,6 +62,14 @@ bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
                          ? progress.has_ports()
                          : old.mapped().SerializeAsString() != progress.ports().SerializeAsString();
   return has_new_report_;
+}
+
+bool ServedPorts::must_move_master(Time now, const Raft& raft, const net::MembersCommand& command) {
+  if (!raft.is_leader() || !master_.has_subscribers || last_master_ == raft.id() || raft.members().find(last_master_) == nullptr ||
+      std::ranges::count(command.to(), last_master_.value(), &net::Member::id) > 0)
+    return false;
+  if (std::exchange(leaving_, last_master_) != last_master_) leaving_since_ = now;
+  return now < leaving_since_ + kMovingTime;
 }
 
 void ServedPorts::count_groups(const Raft& raft) {
@@ -119,7 +129,7 @@ NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
   };
   NodeId chosen;
   for (const Member& member : raft.members().list()) {
-    if (state(member.id) != net::Ports::OPEN) continue;
+    if (state(member.id) != net::Ports::OPEN || member.id == leaving_) continue;
     if (chosen == kNoNode || rank(member.id) > rank(chosen)) chosen = member.id;
   }
   return chosen;
@@ -134,10 +144,12 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
   const bool has_new_state =
       own_.address_problem() != problem || own_.has_subscribers() != master_.has_subscribers ||
       own_.state() != state || own_.has_sentinel_clients() != master_.has_clients;
+  is_unchecked_ = probe != nullptr && probe->has_never_connected();
   own_.set_state(state);
   own_.set_has_sentinel_clients(master_.has_clients);
   own_.set_has_subscribers(master_.has_subscribers);
   if (has_new_state) own_.set_address_problem(problem);
+  if (now >= leaving_since_ + 3 * kMovingTime) leaving_ = kNoNode;
   master_.has_leader = raft.leader() != kNoNode;
   const Time names_at = std::min(std::exchange(names_at_, kNever), now + reading_time_);
   const auto told = reports_.find(raft.leader());
@@ -166,6 +178,12 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
   own_.set_master(chosen.id.value());
   own_.set_master_address(chosen.address);
   return true;
+}
+
+std::string ServedPorts::take_warning() {
+  std::string_view text = problem_.empty() ? own_.address_problem() : problem_;
+  if (text.empty() && is_unchecked_) text = "this node has never reached its --redis-advertise. Unless a NAT explains that, clients cannot either";
+  return text == warned_ ? "" : warned_ = text;
 }
 
 }  // namespace tally

@@ -24,6 +24,9 @@ class ServedPorts {
   bool on_progress(NodeId peer, const net::LogProgress& progress);
   void on_master_named() { master_.has_clients = true; }
   void on_subscribed() { master_.has_subscribers = true; }
+  // A removed follower hears no more answers. So if the command removes one that is the master, this
+  // begins to name another, and returns true until that is done, but for at most a second.
+  bool must_move_master(Time now, const Raft& raft, const net::MembersCommand& command);
   // Call this after each step. Returns true if own() has changed.
   bool step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,
             const AddressProbe* probe);
@@ -34,10 +37,7 @@ class ServedPorts {
   // Says why clients should avoid a port that serves this group here. Empty if there is no reason.
   const std::string& problem() const { return problem_; }
   // Returns problem(), or that of the address, once after it has changed.
-  std::string take_warning() {
-    const std::string& text = problem_.empty() ? own_.address_problem() : problem_;
-    return text == warned_ ? "" : warned_ = text;
-  }
+  std::string take_warning();
 
  private:
   void count_groups(const Raft& raft);
@@ -46,6 +46,9 @@ class ServedPorts {
   const std::string group_;
   const Duration reading_time_;  // for the clients of a former master, to take its last answers
   Time names_at_ = kNever;
+  bool is_unchecked_ = false;
+  NodeId leaving_;
+  Time leaving_since_;
   net::Ports own_;
   std::map<NodeId, net::Ports> reports_;  // peers before release 0.5.0 send none
   bool has_new_report_ = true;

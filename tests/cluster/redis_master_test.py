@@ -137,6 +137,27 @@ def test_a_priority_and_a_removal_are_exact_and_the_removed_refuses_at_once():
             expect_within(1, time.monotonic() - began, "the refusals")
 
 
+def test_a_master_that_is_no_leader_is_removed_as_exactly():
+    class Uneven(Cluster):
+        def command(self, node, *more):
+            words = super().command(node, *more)
+            at = words.index("--redis-listen")
+            return words if node != 1 else [*words[:at], *words[at + 2:], "--priority", "200"]
+
+    with Uneven(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        wait_for(lambda: cluster.leader() == 1, "node 1 leads")
+        port = wait_for(lambda: named_port(cluster, 2, 3), "a master")
+        master, other = (2, 3) if port == cluster.redis_ports[2] else (3, 2)
+        with Dropper(cluster, master) as dropper:
+            dropper.counts_at(master)
+            cluster.ctl("members", "remove", str(master))
+            dropper.counts_at(other)
+        wait_for(lambda: "refuses the connection" in cluster.log(master), "it is refused")
+        began = time.monotonic()
+        expect(ask(cluster, master, "INCR a").startswith("-CLUSTERDOWN"), "it refuses")
+        expect_within(1, time.monotonic() - began, "the refusal")
+
+
 def test_only_plain_writes_beside_subscribers_lose_their_connection():
     with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
         for reply in b":1\r\n", b"":
@@ -157,7 +178,7 @@ def test_an_address_that_dies_is_not_named_but_one_behind_a_nat_is():
     (port,) = free_ports(1)
     with Advertising(lambda own, node: port if node == 1 else own.redis_ports[node]) as cluster:
         wait_for(lambda: named_port(cluster) == port, "node 1 is named")
-        time.sleep(2.5)
+        wait_for(lambda: "has never reached its" in cluster.log(1), "a warning")
         wait_for(lambda: named_port(cluster) == port, "an address that never answered stays")
         with socket.create_server(("127.0.0.1", port)) as listener:
             for hangs in True, False:
@@ -182,6 +203,13 @@ def test_an_address_that_all_advertise_leads_to_the_master():
         words = "node 1 advertises the same Redis address"
         wait_for(lambda: words in cluster.ctl("status", code=None).stderr, "status says why")
         expect(words in cluster.log(1), cluster.log(1))
+
+
+def test_an_address_of_another_node_is_not_named():
+    with Advertising(lambda own, node: own.redis_ports[{1: 2, 2: 1, 3: 3}[node]]) as cluster:
+        wait_for(lambda: cluster.leader() == 1 and named_port(cluster) == cluster.redis_ports[3],
+                 "node 3 is named")
+        wait_for(lambda: "leads to another node" in cluster.ctl("status", code=None).stderr, "why")
 
 
 if __name__ == "__main__":

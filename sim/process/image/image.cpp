@@ -17,7 +17,7 @@ namespace {
 namespace fs = std::filesystem;
 
 void scan_folder(const fs::path& folder, ImageEntry& directory, bool is_top, uint64_t& count) {
-  for (const fs::path path :
+  for (const fs::path& path :
        fs::directory_iterator(folder, fs::directory_options::skip_permission_denied)) {
     const std::string name = path.filename();
     struct stat facts {};

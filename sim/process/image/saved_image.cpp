@@ -41,7 +41,7 @@ std::vector<JsonField> items_in(JsonField field) {
 
 std::vector<std::string> texts_in(JsonField field) {
   std::vector<std::string> texts;
-  for (const JsonField item : items_in(field)) texts.push_back(text_in(item));
+  for (const JsonField& item : items_in(field)) texts.push_back(text_in(item));
   return texts;
 }
 
@@ -141,16 +141,16 @@ class ManifestReader {
   void add_list(const std::string& name, const std::string& tag) {
     const JsonField json = parse(name).first;
     if (json.is_array()) {
-      for (const JsonField one : items_in(json)) {
+      for (const JsonField& one : items_in(json)) {
         add_image(text_in(one["Config"]), texts_in(one["Layers"]),
                   fmt::to_string(fmt::join(texts_in(one["RepoTags"]), " ")));
       }
     } else if (!is_absent(json["config"])) {
       std::vector<std::string> layers;
-      for (const JsonField one : items_in(json["layers"])) layers.push_back(blob_of(one));
+      for (const JsonField& one : items_in(json["layers"])) layers.push_back(blob_of(one));
       add_image(blob_of(json["config"]), layers, tag);
     }
-    for (const JsonField one : items_in(json["manifests"])) {
+    for (const JsonField& one : items_in(json["manifests"])) {
       // An index also lists the platforms that were not pulled.
       if (!is_absent(one["platform"]) && !has(blob_of(one))) continue;
       const std::string own = text_in(one["annotations"]["org.opencontainers.image.ref.name"]);
