@@ -367,9 +367,7 @@ class Raft {
   // False from the first step of its removal on.
   bool is_listed() const { return std::ranges::count(members().list(), id(), &Member::id) > 0; }
   // A leader that is being removed takes none, because it might never learn their outcome.
-  bool takes_proposals() const {
-    return is_leader() && transfer_to() == kNoNode && is_listed();
-  }
+  bool takes_proposals() const { return is_leader() && transfer_to() == kNoNode && is_listed(); }
   // Returns the members of the group according to this node's log. A change of the members applies
   // as soon as it is in the log, even if it is not committed yet (thesis §4.1).
   const Members& members() const { return members_history_.back().members; }

@@ -525,7 +525,8 @@ std::string HostedGroup::on_transfer_command(NodeId to) {
 
 std::string HostedGroup::on_members_command(const net::MembersCommand& command) {
   has_new_input_ = true;
-  if (started_ && ports_.must_move_master(now(), node_->raft(), command)) return "the clients of Sentinel are moving to another master: try again in a moment";
+  if (started_ && ports_.must_move_master(now(), node_->raft(), command))
+    return "the clients of Sentinel are moving to another master: try again in a moment";
   return started_ ? change_members(*node_, command, options_.members, node_file_)
                   : "the node is not the leader";
 }

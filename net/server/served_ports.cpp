@@ -37,8 +37,8 @@ std::string address_problem(const Raft& raft, const PeerLinks& links, const Addr
         raft.id().value(), member.id.value(), address);
   }
   if (!probe->is_dead() && !probe->leads_elsewhere()) return {};
-  return fmt::format("the Redis address of node {}, {} (--redis-advertise), {}",
-                     raft.id().value(), address, probe->is_dead() ? "no longer answers" : "leads to another node");
+  return fmt::format("the Redis address of node {}, {} (--redis-advertise), {}", raft.id().value(),
+                     address, probe->is_dead() ? "no longer answers" : "leads to another node");
 }
 
 }  // namespace
@@ -65,7 +65,8 @@ bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
 }
 
 bool ServedPorts::must_move_master(Time now, const Raft& raft, const net::MembersCommand& command) {
-  if (!raft.is_leader() || !master_.has_subscribers || last_master_ == raft.id() || raft.members().find(last_master_) == nullptr ||
+  if (!raft.is_leader() || !master_.has_subscribers || last_master_ == raft.id() ||
+      raft.members().find(last_master_) == nullptr ||
       std::ranges::count(command.to(), last_master_.value(), &net::Member::id) > 0)
     return false;
   if (std::exchange(leaving_, last_master_) != last_master_) leaving_since_ = now;
@@ -160,9 +161,10 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
     master_.id = NodeId(told->second.master());
     master_.address = told->second.master_address();
   } else {
-    master_.id = choose(raft, links);
-    const bool is_another =
-        master_.id != kNoNode && last_master_ != kNoNode && master_.id != last_master_;
+    // A follower that is named again waits too, or its late DRAINING would unname it each time.
+    const NodeId before = std::exchange(master_.id, choose(raft, links));
+    const NodeId same = master_.id == raft.leader() ? last_master_ : before;
+    const bool is_another = master_.id != kNoNode && last_master_ != kNoNode && master_.id != same;
     if (is_another && master_.has_subscribers && now < names_at) {
       master_.id = kNoNode;
       names_at_ = names_at;
@@ -182,7 +184,10 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
 
 std::string ServedPorts::take_warning() {
   std::string_view text = problem_.empty() ? own_.address_problem() : problem_;
-  if (text.empty() && is_unchecked_) text = "this node has never reached its --redis-advertise. Unless a NAT explains that, clients cannot either";
+  if (text.empty() && is_unchecked_)
+    text =
+        "this node has never reached its --redis-advertise. Unless a NAT explains that, clients "
+        "cannot either";
   return text == warned_ ? "" : warned_ = text;
 }
 

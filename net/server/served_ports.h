@@ -24,8 +24,8 @@ class ServedPorts {
   bool on_progress(NodeId peer, const net::LogProgress& progress);
   void on_master_named() { master_.has_clients = true; }
   void on_subscribed() { master_.has_subscribers = true; }
-  // A removed follower hears no more answers. So if the command removes one that is the master, this
-  // begins to name another, and returns true until that is done, but for at most a second.
+  // A removed follower hears no more answers. So if the command removes one that is the master,
+  // this begins to name another, and returns true until that is done, but for at most a second.
   bool must_move_master(Time now, const Raft& raft, const net::MembersCommand& command);
   // Call this after each step. Returns true if own() has changed.
   bool step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,

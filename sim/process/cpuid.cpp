@@ -13,6 +13,7 @@ namespace tally::sim::os {
 namespace {
 
 constexpr uint32_t kExtendedLeaf = 0x8000'0000;
+constexpr uint32_t kFastStrings = 1 << 9;  // ERMS, which is only a hint
 // XSAVE is not trapped, so its area must hold what any real processor has, up to AMX.
 constexpr uint32_t kXsaveBytes = 11'008;
 
@@ -30,7 +31,7 @@ CpuidAnswer fixed_answer(uint32_t leaf, uint32_t subleaf) {
       {{4, 1}, {0x122, 0x01c0'003f, 63}},
       {{4, 2}, {0x143, 0x00c0'003f, 1023}},
       {{4, 3}, {0x163, 0x03c0'003f, 8191, 6}},
-      {{7, 0}, {0, bit_BMI | bit_AVX2 | bit_BMI2 | bit_ADX}},
+      {{7, 0}, {0, bit_BMI | bit_AVX2 | bit_BMI2 | bit_ADX | kFastStrings}},
       // One core with one thread.
       {{0xb, 0}, {0, 1, 0x100}},
       {{0xb, 1}, {0, 1, 0x201}},
@@ -81,11 +82,11 @@ CpuidAnswer real_answer(uint32_t leaf, uint32_t subleaf) {
 }
 
 bool can_show_fixed_processor() {
-  const auto has_all = [](uint32_t leaf, uint32_t subleaf, size_t index) {
-    return (fixed_answer(leaf, subleaf)[index] & ~real_answer(leaf, subleaf)[index]) == 0;
+  const auto has_all = [](uint32_t leaf, uint32_t subleaf, size_t index, uint32_t hints = 0) {
+    return (fixed_answer(leaf, subleaf)[index] & ~real_answer(leaf, subleaf)[index] & ~hints) == 0;
   };
-  return syscall(SYS_arch_prctl, ARCH_SET_CPUID, 1) == 0 && has_all(1, 0, 2) && has_all(7, 0, 1) &&
-         has_all(0xd, 1, 0) && has_all(kExtendedLeaf + 1, 0, 2) &&
+  return syscall(SYS_arch_prctl, ARCH_SET_CPUID, 1) == 0 && has_all(1, 0, 2) &&
+         has_all(7, 0, 1, kFastStrings) && has_all(0xd, 1, 0) && has_all(kExtendedLeaf + 1, 0, 2) &&
          real_answer(0xd, 0)[1] <= kXsaveBytes;
 }
 

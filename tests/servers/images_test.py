@@ -44,23 +44,24 @@ class ImageTest(ContainerTest):
 
     def test_entry_scripts_change_owners_and_users(self):
         self.image(BASE, {"disk": folder(), "secret": {"mode": 0o640, "gid": 50, "content": "s\n"}})
-        self.assertEqual(self.script("""
+        lines = self.script("""
             as() { setpriv --reuid store --regid store --nnp --inh-caps=-all --ambient-caps=-all \\
                      --bounding-set=-all ${2:---clear-groups} sh -c "exec 2>&-; $1" || echo no; }
             as ': >/disk/a'; as 'chown store /disk'; as 'chmod 777 /disk'; as 'cat /secret'
             as 'setpriv --reuid 0 id'; as 'cat /secret' --init-groups
             chown store /disk /dev/stdout; as ': >/disk/a'; stat -c %u:%g /disk /disk/a /secret
-            chroot --userspec=store / id -un; setpriv -d >/dev/null"""),
-            ["no"] * 5 + ["s", "70:0", "70:71", "0:50", "store"])
+            chroot --userspec=store / id -un; setpriv -d >/dev/null""")
+        self.assertEqual(lines, ["no"] * 5 + ["s", "70:0", "70:71", "0:50", "store"])
 
     def test_only_the_volumes_survive(self):
         self.image(BASE, {"disk/seed": {"content": "s\n", "uid": 70}, "opt/a": "a\n", "opt/b": "",
-                          "var/logs": link("/logs")}, Volumes={"/disk": {}, "/disk/in": {}, "/run": {}})
+                          "var/logs": link("/logs")},
+                   Volumes={"/disk": {}, "/disk/in": {}, "/run": {}})
         lines = self.script("""
             echo $(cat /opt/a /disk/seed /logs/a /tmp/a 2>&-; ls /opt; stat -c %u /disk/seed)
             for file in /opt/a /disk/seed /logs/a /tmp/a; do echo + >>$file; done
-            rm /opt/b; sync /disk/seed /logs/a /opt/a; echo unsynced >/logs/b""", 'data: "/var/logs"',
-                            faults=fault("KILL", 500) + fault("CRASH", 1000))
+            rm /opt/b; sync /disk/seed /logs/a /opt/a; echo unsynced >/logs/b""",
+                            'data: "/var/logs"', faults=fault("KILL", 500) + fault("CRASH", 1000))
         self.assertEqual(lines, ["a s a b 70", "a s + + a b 70", "a s + + + + a b 70"])
         self.assertRegex(self.trace("--files", "files"),
                          "(?s)fresh root lacks /opt/a, which it has synced.*power loss.*/logs/b"
@@ -82,13 +83,14 @@ class ImageTest(ContainerTest):
     def test_the_root_is_writable_and_hides_the_computer(self):
         self.image(BASE, {"opt/full/a": "a\n", "etc/conf": "old\n"})
         (self.folder / "near").symlink_to(__file__)
-        self.assertEqual(self.script("""
+        lines = self.script("""
             rmdir /opt/full 2>&- || echo full; mv /opt/full /opt/moved; exec 3</opt/moved/a
             echo b >>/opt/moved/a; echo $(cat <&3; ls /opt); cp /bin/cat /opt; /opt/cat /etc/conf
             echo 127.0.0.9 extra >>/etc/hosts; echo $(getent ahostsv4 extra | (read a b; echo $a))
             ls /usr/bin/python3 2>&- || echo hidden; read line </cluster/near; echo $line
-            (: >/cluster/new) 2>&- || echo fixed""", r'files { path: "/etc/conf" text: "new\n" }'),
-            ["full", "a b moved", "new", "127.0.0.9", "hidden", "#!/usr/bin/env python3", "fixed"])
+            (: >/cluster/new) 2>&- || echo fixed""", r'files { path: "/etc/conf" text: "new\n" }')
+        self.assertEqual(lines, ["full", "a b moved", "new", "127.0.0.9", "hidden",
+                                 "#!/usr/bin/env python3", "fixed"])
 
     def test_a_folder_is_a_root(self):
         (self.folder / "tree").mkdir()
@@ -186,8 +188,8 @@ class ImageTest(ContainerTest):
             nodes {{ count: 1 {IMAGE} run: "--protected-mode no --appendonly yes" }}""")
         save_redis(self.folder / "a/image.tar")
         self.check_sharing(cluster, range(1, 4))
-        self.assertIn("no order explains", self.sim("sweep", "--cluster", cluster, "--seeds", "1..12",
-                                                    "--out", "a/found", codes=(1,)))
+        self.assertIn("no order explains", self.sim("sweep", "--cluster", cluster, "--seeds",
+                                                    "1..12", "--out", "a/found", codes=(1,)))
         moved = (self.folder / "a").rename(self.folder / "any other place")
         capsule = min(moved.glob("found/*.capsule"))
         (unpacked,) = [one for one in self.cache.glob("tally/images/*") if one.is_dir()]

@@ -71,11 +71,13 @@ class UnpackingTest(ContainerTest):
             "t/gone/a": "", "t/opaque/old": "", "t/kept/a": "", "t/file/a": "", "t/folder": "",
             "t/link": link("/t/kept"), "t/was-link": link("kept"), "t/one": "1\n",
             "t/hard": link("t/one", tarfile.LNKTYPE), "t/device": {"type": tarfile.CHRTYPE}}, b"", {
-            "t/.wh.gone": "", "t/opaque/new": "", "t/opaque/.wh..wh..opq": "", "./t/kept/": folder(),
+            "t/.wh.gone": "", "t/opaque/new": "", "t/opaque/.wh..wh..opq": "",
+            "./t/kept/": folder(),
             "t/file": "", "t/folder": folder(mode=0), "t/folder/ä b": {"mode": 0}, "t/link/b": "",
             "t/was-link": folder(), "t/was-link/.wh..wh..opq": "", "/t/one": "2\n"})
         self.assertCountEqual(self.script("cd /t; find * ! -type d; cat hard one folder/*"), [
-            "opaque/new", "kept/a", "kept/b", "file", "folder/ä b", "link", "one", "hard", "1", "2"])
+            "opaque/new", "kept/a", "kept/b", "file", "folder/ä b", "link", "one", "hard",
+            "1", "2"])
 
     def test_no_entry_leads_out(self):
         secret = self.write("outside/secret", "real\n")

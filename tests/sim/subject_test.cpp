@@ -254,10 +254,13 @@ TEST(Subject, AChangedInputHidesThoseThatAreOnlyNew) {
   const RunInputs before = ending_with("ok", 1).inputs;
   RunInputs now = before;
   EXPECT_THAT(changed_inputs(before, now), ElementsAre());
-  now["/bin/c"] = 0;
+  now["/bin/c"] = 8;
   EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/c was not used before"));
   now["/bin/b"] = 9;
   EXPECT_THAT(changed_inputs(before, now), ElementsAre("/bin/b has changed"));
+  now["an image"] = 0;
+  EXPECT_THAT(changed_inputs(before, now),
+              ElementsAre("/bin/b has changed", "an image was not used before"));
 }
 
 TEST(ProgramStory, KeepsFaultsAndUnusualLogLinesAmongMany) {

@@ -36,7 +36,7 @@ struct LayerEntry {
 // Returns a path without dots, and without slashes at its ends.
 fs::path plain_path(const std::string& text) {
   if (text.size() > kImagePathBytesMax) refuse_entry(text, "has a path of more than 1,024 bytes");
-  const fs::path path = (fs::path(text).relative_path() / "").lexically_normal().parent_path();
+  fs::path path = (fs::path(text).relative_path() / "").lexically_normal().parent_path();
   if (!path.empty() && *path.begin() == "..") refuse_entry(text, "leads out of the image");
   return path;
 }
