@@ -4,8 +4,9 @@
 
 # The function check_NAME is the step NAME. Each installs and builds what it needs, so that it can
 # run alone. CI runs the first list, and --full both.
-steps_of_ci=(format lint tests asan digests bugs seeds chaos)
+steps_of_ci=(format lint tests asan digests seeds chaos)
 steps_of_full=(
+  tests_full bugs
   asan_full update debian13 archive frameworks alerts packages clang tsan oracle mutants seeds_full
   slurm libraft servers fuzz bugs_full chaos_full bench
 )
@@ -126,9 +127,11 @@ lint_workflow() {
   fi
 }
 
+slowest_scripts='^(servers|life|subproject)$'
+
 check_tests() {
   build release
-  run_suite release --label-regex slow
+  run_suite release --label-regex slow --exclude-regex "$slowest_scripts"
 }
 
 check_asan() {
@@ -164,6 +167,11 @@ check_seeds() {
 check_chaos() { verb_chaos --rounds 1; }
 
 # ---- The steps that take too long to be repeated for every change -------------------------------
+
+check_tests_full() {
+  build release
+  run_suite release --tests-regex "$slowest_scripts"
+}
 
 check_asan_full() {
   build asan
