@@ -450,7 +450,7 @@ def parse_arguments():
     parser.add_argument("--only", action="append", metavar="NAME",
                         help="test only this bug; may be repeated")
     parser.add_argument("--smoke", action="store_true",
-                        help="test only the ten bugs that ./dev check tests")
+                        help="test only the ten bugs of ./dev check bugs")
     parser.add_argument("--seeds", type=seed_range, default=(1, 10000), metavar="A..B")
     parser.add_argument("--ranges", type=int, default=1, metavar="K",
                         help="sweep K consecutive ranges, each as long as --seeds, shrink the "
