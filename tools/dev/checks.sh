@@ -6,9 +6,8 @@
 # run alone. CI runs the first list, and --full both.
 steps_of_ci=(format lint tests asan digests seeds chaos)
 steps_of_full=(
-  tests_full bugs
   asan_full update debian13 archive frameworks alerts packages clang tsan oracle mutants seeds_full
-  slurm libraft servers fuzz bugs_full chaos_full bench
+  slurm libraft servers fuzz bugs bugs_full chaos_full bench
 )
 
 # Runs a command in a subshell, and prints its time. If it fails, says ADVICE and exits as it did.
@@ -127,11 +126,9 @@ lint_workflow() {
   fi
 }
 
-slowest_scripts='^(servers|life|subproject)$'
-
 check_tests() {
   build release
-  run_suite release --label-regex slow --exclude-regex "$slowest_scripts"
+  run_suite release --label-regex slow
 }
 
 check_asan() {
@@ -167,11 +164,6 @@ check_seeds() {
 check_chaos() { verb_chaos --rounds 1; }
 
 # ---- The steps that take too long to be repeated for every change -------------------------------
-
-check_tests_full() {
-  build release
-  run_suite release --tests-regex "$slowest_scripts"
-}
 
 check_asan_full() {
   build asan
