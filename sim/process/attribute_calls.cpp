@@ -100,6 +100,7 @@ int sys_faccessat2(const Call& call, int directory, Text path, mode_t wanted, in
 InodePtr changeable(const Call& call, int directory, Text path, int flags) {
   InodePtr inode = call.existing(directory, path, flags);
   require(inode->place != Inode::Place::kReadOnly, EROFS);
+  call.kernel.note_change(*inode);
   return inode;
 }
 

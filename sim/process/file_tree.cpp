@@ -386,7 +386,10 @@ PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
     : OpenFile(open_flags, file),
       seen_error_count(file->stored.error_count - (file->stored.has_unseen_error ? 1 : 0)),
       kernel_(kernel) {
-  if (can_write()) kernel.files.make_changeable(file);
+  if (can_write()) {
+    kernel.files.make_changeable(file);
+    kernel.note_change(*file);  // Linux reports the closing, even if only a mapping has written
+  }
   if (file->is_regular() && (flags & O_PATH) == 0) content = kernel.files.content(*file);
   ++file->open_count;
 }

@@ -102,8 +102,10 @@ def test_a_foreign_node_at_the_address_of_a_stopped_node_gets_no_increment():
         expect(theirs.status()[0]["term"] == term, "the other cluster has kept its leader")
 
         ours.kill(2)
-        expect("as many nodes" in ours.ctl("--timeout-ms", "2000", "inc", "hits", code=3).stderr,
-               "a tie")
+        tie = ours.ctl("--timeout-ms", "2000", "inc", "hits", code=None)
+        if "only 1 of the 3 listed nodes confirmed" in tie.stderr:
+            raise TooSlow(f"a node has needed over half a second to greet: {tie}")
+        expect(tie.returncode == 3 and "as many nodes" in tie.stderr, tie)
         expect("wiped" not in ours.log(3), ours.log(3))
         ours.kill(3)
         told = ("--identity", identity, "--timeout-ms", "700")

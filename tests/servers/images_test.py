@@ -158,13 +158,17 @@ class ImageTest(ContainerTest):
 
     def test_a_watched_file_must_not_change(self):
         self.compile("""#include <sys/inotify.h>
-            int main(int count) { inotify_add_watch(inotify_init(), "/etc", IN_ALL_EVENTS);
-                                  fopen("/etc/passwd", count > 1 ? "w" : "r"); pause(); }""")
+            int main(int count, char** words) {
+              inotify_add_watch(inotify_init(), "/etc", IN_ALL_EVENTS);
+              if (!fopen("/etc/passwd", words[1])) chown("/etc/passwd", 1, 1);
+              pause();
+            }""")
         self.image(BASE)
-        self.nodes(IMAGE + 'run: "{here}/server"')
+        self.nodes(IMAGE + 'run: "{here}/server r"')
         self.trace()
-        self.nodes(IMAGE + 'run: "{here}/server change"')
-        self.assertIn("inotify for writable files", self.trace(codes=(5,)))
+        for change in "w", "r+", "owner":
+            self.nodes(IMAGE + f'run: "{{here}}/server {change}"')
+            self.assertIn("inotify for writable files", self.trace(codes=(5,)))
 
     def test_the_processor_is_fixed(self):
         if not {"cpuid_fault", "avx2", "adx", "xsavec"} <= set(

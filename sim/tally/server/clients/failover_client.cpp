@@ -83,17 +83,21 @@ void FailoverClient::receive(Caller& caller) {
     if (reply.type == '+' || caller.open_count == 0) continue;
     caller.connection->set_waiting_count(--caller.open_count);
     caller.due_at = machine_.now() + pause() * static_cast<int64_t>(1 + caller.pipeline / 4);
-    if (reply.is_unknown()) ++caller.unknown_count;
+    if (reply.is_unknown()) {
+      machine_.oracles().violate(
+          Oracle::kPlannedStop, "a planned change of the master leaves an increment in doubt",
+          fmt::format("n{} replies '{}' to INCR f{}", caller.connection->host() + 1, reply.text,
+                      caller.pipeline));
+    }
     const std::optional<int64_t> value = reply.type == ':' ? reply.number() : std::nullopt;
     if (!value) continue;
     machine_.oracles().count_answer(/*is_judged=*/true);
-    if (*value >= ++caller.count && *value <= caller.count + caller.unknown_count) continue;
+    if (*value == ++caller.count) continue;
     machine_.oracles().violate(
         Oracle::kPlannedStop, "a planned change of the master counts an increment twice",
         fmt::format("n{} replies {} to INCR f{}, but a client that repeats at +switch-master has "
-                    "had only {} replies, and {} with UNKNOWN",
-                    caller.connection->host() + 1, *value, caller.pipeline, caller.count,
-                    caller.unknown_count));
+                    "had only {} replies",
+                    caller.connection->host() + 1, *value, caller.pipeline, caller.count));
   }
   if (!is_open) caller.connection.reset();
 }

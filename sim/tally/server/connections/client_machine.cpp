@@ -78,6 +78,7 @@ void ByteConnection::set_waiting_count(size_t count) {
 
 void ByteConnection::send() {
   if (out.empty()) return;
+  if (out.find("SUBSCRIBE") != std::string::npos) ports_.on_subscribed();
   out.insert(0, std::exchange(greeting_, {}));
   const size_t count = tcp_.send(socket_, out).bytes;
   has_sent_ |= count > 0;

@@ -90,7 +90,8 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
   // For ten seconds of its own clock, a former master ends old connections at a plain write.
   const bool is_plain_write = request.text.starts_with("INCR") ||
                               request.text.starts_with("DECR") || request.text == "MULTI";
-  const bool is_fenced = is_plain_write && host.has_node() && !host.status().is_leader() &&
+  const bool is_fenced = has_subscribers_ && is_plain_write && host.has_node() &&
+                         !host.status().is_leader() &&
                          host.led_at() >= request.sent_at - ms(12'000) &&
                          !oracles_.answers().must_serve(host, request.connected_at);
   demand(!must_serve(request, 0) || is_fenced || was_crowded(request) ||

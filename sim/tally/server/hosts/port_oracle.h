@@ -31,6 +31,8 @@ class PortOracle {
   void on_waiting(uint32_t host, size_t before, size_t now);
   // Says that their client has gone. The server may still execute them.
   void on_abandoned(uint32_t host, size_t count);
+  // Says that a client may have subscribed to the events of Sentinel.
+  void on_subscribed() { has_subscribers_ = true; }
 
   // `request` is valid, and `error` is no result of it.
   void judge_redis_error(const PortRequest& request, std::string_view error);
@@ -64,6 +66,7 @@ class PortOracle {
   const RaftHosts& hosts_;
   TallyOracles& oracles_;
   std::vector<Load> loads_;  // by host
+  bool has_subscribers_ = false;
 };
 
 }  // namespace tally::sim
