@@ -184,6 +184,7 @@ const firstTab = new URLSearchParams(location.hash.slice(1)).get("tab");
 chooseHighlights();
 readUrl();
 fillHead();
+fillCulprits();
 showTab(byId(firstTab)?.dataset.panel ? firstTab : shownTab);
 resize();
 listen();
@@ -192,4 +193,5 @@ if (!hasView && !view.selected) {
   else if (!run.violation.is_stall && !run.violation.is_hang) showDecisiveStep();
   else if (run.events <= SMALL_EVENT_COUNT) showStory();
   else showViolation();
+  if (!messages.length) scrollToFailure();
 }

@@ -384,6 +384,29 @@ function storyItem(row) {
   return item;
 }
 
+function fillCulprits() {
+  byId("culprits").hidden = !culprits.length;
+  for (const one of culprits.slice(0, CULPRITS_MAX)) {
+    const link = element("a", [
+      element("div", [timeText(one.begin), element("b", one.name)], "what"),
+      element("b", one.label),
+    ]);
+    link.href = `#s=o${operations.indexOf(one)}`;
+    byId("culprits").append(link);
+  }
+  const leftOut = culprits.length - CULPRITS_MAX;
+  if (leftOut > 0) byId("culprits").append(element("a", `... and ${leftOut} more`));
+}
+
+// Scrolls the list of events to the first request that the violation names, or else to its end.
+function scrollToFailure() {
+  if (!run.violation || shownTab !== "outline") return;
+  const list = byId("story");
+  const first = run.outline.findIndex((row) => row[0] > 0 && row[1] >= culprits[0]?.begin);
+  const item = list.children[first] ?? list.lastChild;
+  list.scrollTop += item.getBoundingClientRect().top - list.getBoundingClientRect().top;
+}
+
 function fillStory() {
   const isEverything = shownTab === "everything";
   let rows = run.outline;

@@ -59,6 +59,7 @@ function draw() {
   drawMessageLabels();
   drawFaults();
   drawMoments();
+  drawCulpritLabels();
   document.dispatchEvent(new Event("draw")); // the debugger adds its own marks here
   drawNames();
   drawAxis();
@@ -464,6 +465,35 @@ function drawOperations() {
     );
   }
   narrow.forEach(finish);
+}
+
+// The labels beside bars in the current picture, as { text, x, y, width }.
+let culpritLabels = [];
+
+// Labels each request that the violation names, if its bar is too short for the text.
+function drawCulpritLabels() {
+  culpritLabels = [];
+  const bars = culprits.slice(0, CULPRITS_MAX).map((one) => ({
+    text: one.label,
+    x: Math.max(xOf(one.begin), left),
+    y: operationRows.get(one.lane),
+    width: Math.min(xOf(endOfOperation(one)), width) - Math.max(xOf(one.begin), left),
+  }));
+  for (const bar of bars) {
+    if (bar.width < 0 || bar.width >= widthOf(bar.text) + 9) continue;
+    const text = bar.text.length > 48 ? `${bar.text.slice(0, 47)}…` : bar.text;
+    const room = widthOf(text) + 12;
+    const others = [...bars, ...culpritLabels].filter((one) => one.y === bar.y);
+    const isFree = (x) =>
+      x >= left &&
+      x + room <= width &&
+      others.every((one) => x > one.x + one.width || x + room < one.x);
+    const x = [bar.x - 4 - room, bar.x + bar.width + 5].find(isFree);
+    if (x === undefined) continue;
+    culpritLabels.push({ text, x, y: bar.y, width: room });
+    box(x, bar.y, room, ROW - 4, colour("card"));
+    label([text], x, x + room, bar.y + (ROW - 4) / 2, colour("bad"));
+  }
 }
 
 function verticalLine(at, ink, dash) {

@@ -102,6 +102,9 @@ const operations = run.operations
     const isCulprit = row[3] === 1;
     return { lane: row[0], begin: row[1], end: row[2], isCulprit, style, label, name };
   });
+// The requests that a violation names, in the order of time.
+const culprits = operations.filter((one) => one.isCulprit).sort((a, b) => a.begin - b.begin);
+const CULPRITS_MAX = 50; // how many of them are listed and labelled
 const faults = run.faults
   .filter((row) => row[1] < 0 || row[1] >= pageBegin)
   .map((row) => ({
