@@ -88,6 +88,21 @@ def dead_references_of_alerts():
             yield heading
 
 
+def test_each_field_of_a_cluster_file_has_a_valid_example():
+    proto = "sim/programs/cluster.proto"
+    source = (TOP / proto).read_text("utf-8")
+    sections = (TOP / "docs/cluster-file.md").read_text("utf-8").split("\n## ")[1:]
+    for message, section in zip((".Nodes", ".Clients", ""), sections):
+        body = source.split(f"message {message[1:]} {{")[1].split("\n  }")[0] if message \
+            else source.rpartition("\n  }")[2]
+        examples = re.findall(r"^\| `((\w+)[^`]*)`", section, re.M)
+        fields = set(re.findall(r"(\w+) = \d", body)) - {"nodes", "clients"}
+        assert not (odd := fields ^ {name for _, name in examples}), f"cluster-file.md: {odd}"
+        subprocess.run(["protoc", f"--encode=tally.sim.ClusterFile{message}", proto], cwd=TOP,
+                       input=" ".join(text for text, _ in examples).encode(), check=True,
+                       stdout=subprocess.DEVNULL)
+
+
 @functools.cache
 def help_text(*command):
     return subprocess.run(command, text=True, capture_output=True, check=False, cwd=TOP).stdout
@@ -183,6 +198,7 @@ def main():
     for name in "TALLY_PEERS", "TALLY_TLS", "TALLY_IDENTITY":
         os.environ.pop(name, None)
     test_the_checks_can_fail()
+    test_each_field_of_a_cluster_file_has_a_valid_example()
     assert not (dead := list(dead_references_of_alerts())), f"alerts.yml refers in vain to {dead}"
     pages = [TOP / name for name in sys.argv[1:]] or all_pages()
     failures = 0

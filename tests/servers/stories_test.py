@@ -130,6 +130,24 @@ class StoriesTest(ClusterTest):
                       tip(2, "prints", "printedBy[2].findLast((one) => one.isError).at"))
         self.assertEqual(browser.errors(), [])
 
+    @unittest.skipUnless(shutil.which("chromedriver"), "needs Chromium")
+    def test_the_report_opens_with_the_requests_that_contradict_each_other(self):
+        self.write("cluster.txtpb", TIMES + """model: "kv"
+            nodes { count: 1 run: "redis-server --protected-mode no" }""")
+        story = "".join(f"fault {{ kind: KILL trigger {{ at_ms: {at} }} duration_ms: 20 "
+                        "target { node: 1 } }" for at in (*range(50, 500, 50), 800))
+        story += 'operation { client: 0 at_us: 700000 request: "put k0 <b>" }'
+        self.sim("report", self.scenario(story), "--out", "run.html", codes=(0, 1))
+        browser = Browser()
+        self.addCleanup(browser.close)
+        browser.open(self.folder / "run.html")
+        self.assertRegex(browser.evaluate("byId('culprits').innerText"),
+                         "(?s)client 0.*put k0 <b> → ok.*get k0")
+        self.assertRegex(browser.evaluate("culpritLabels.map((one) => one.text).join()"),
+                         "put k0 <b> → ok,get k0")
+        self.assertGreater(browser.evaluate("byId('story').scrollTop"), 100)
+        self.assertEqual(browser.errors(), [])
+
 
 if __name__ == "__main__":
     unittest.main()
