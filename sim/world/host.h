@@ -264,7 +264,7 @@ class Host : public tally::Clock, private SimDiskHost {
   void disk_point(DiskPoint point, std::string_view file) override;
   void disk_step(StepType type, std::string_view verb, std::string_view file,
                  std::string_view new_name) override {
-    take_step({type, disk_step_name(verb, file, new_name)});
+    take_step({type, step_names_.of(verb, file, new_name)});
   }
   void disk_synced(std::string_view /*file*/, uint64_t /*offset*/,
                    std::string_view /*bytes*/) override {}
@@ -311,6 +311,7 @@ class Host : public tally::Clock, private SimDiskHost {
   std::vector<Event> deferred_events_;
 
   std::function<bool(const NodeStep&)> step_listener_;
+  DiskStepNames step_names_;
   bool disk_stalled_ = false;
   CrashPoints crash_points_;
   std::array<uint64_t, 4> point_counts_{};

@@ -51,10 +51,19 @@ void append_path(std::string_view path, std::string& name) {
 
 std::string disk_step_name(std::string_view verb, std::string_view path,
                            std::string_view new_path) {
-  std::string name(verb);
-  append_path(path, name);
-  if (!new_path.empty()) append_path(new_path, name);
-  return name;
+  return std::string(DiskStepNames().of(verb, path, new_path));
+}
+
+std::string_view DiskStepNames::of(std::string_view verb, std::string_view path,
+                                   std::string_view new_path) {
+  if (steady_path_.empty() || path != path_) {
+    path_ = path;
+    steady_path_.clear();
+    append_path(path, steady_path_);
+  }
+  name_.assign(verb).append(steady_path_);
+  if (!new_path.empty()) append_path(new_path, name_);
+  return name_;
 }
 
 }  // namespace tally::sim

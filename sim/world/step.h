@@ -29,4 +29,16 @@ struct NodeStep {
 std::string disk_step_name(std::string_view verb, std::string_view path,
                            std::string_view new_path = {});
 
+// Gives the same names, and is quick if most calls are for the same file.
+class DiskStepNames {
+ public:
+  // The result is valid until the next call.
+  std::string_view of(std::string_view verb, std::string_view path, std::string_view new_path);
+
+ private:
+  std::string path_;
+  std::string steady_path_;  // empty before the first call
+  std::string name_;
+};
+
 }  // namespace tally::sim

@@ -44,7 +44,12 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
     ++step_counts_[static_cast<size_t>(step.type)];
   const uint32_t after = std::exchange(last_steps_.at(host), known->second);
   const uint64_t key = draw(hash, host, steps_[after].hash);
-  Place& place = place_by_hash_[key];
+  uint32_t& position = steps_[known->second].last_places[host];
+  if (places_.empty() || places_[position].hash != key) {
+    position = place_by_hash_.try_emplace(key, static_cast<uint32_t>(places_.size())).first->second;
+    if (position == places_.size()) places_.push_back({key});
+  }
+  Place& place = places_[position];
   const bool is_first = std::exchange(place.period, period_) != period_;
   if (!follows_start && std::exchange(place.counted_period, period_) != period_)
     ++place_counts_[static_cast<size_t>(step.type)];

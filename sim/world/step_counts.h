@@ -50,8 +50,11 @@ class StepCounts {
     uint64_t hash = 0;
     StepRow row = {};
     uint64_t counted_period = UINT64_MAX;  // the last one in which it counts for s
+    // By host: the position in `places_` of the last passage. The next one mostly has the same.
+    std::array<uint32_t, 9> last_places{};
   };
   struct Place {
+    uint64_t hash = 0;
     uint64_t count = 0;
     uint64_t counted_period = UINT64_MAX;
     uint64_t period = UINT64_MAX;  // this and the next are of the last passage
@@ -61,7 +64,8 @@ class StepCounts {
 
   std::vector<Known> steps_ = std::vector<Known>(1);
   std::unordered_map<uint64_t, uint32_t> step_by_hash_;
-  std::unordered_map<uint64_t, Place> place_by_hash_;
+  std::vector<Place> places_;
+  std::unordered_map<uint64_t, uint32_t> place_by_hash_;
   std::array<uint32_t, 9> last_steps_{};    // by host
   std::array<uint64_t, 4> place_counts_{};  // in this period, by StepType
   std::array<uint64_t, 4> step_counts_{};

@@ -158,6 +158,24 @@ def test_a_master_that_is_no_leader_is_removed_as_exactly():
         expect_within(1, time.monotonic() - began, "the refusal")
 
 
+def test_a_follower_stays_the_master_under_new_leaders():
+    class OnePort(Cluster):
+        def command(self, node, *more):
+            words = super().command(node, *more)
+            at = words.index("--redis-listen")
+            return words if node == 3 else [*words[:at], *words[at + 2:]]
+
+    with OnePort(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        with Dropper(cluster, 3) as dropper, Client(cluster.redis_ports[3]) as events:
+            events.ask("SUBSCRIBE +sdown")
+            for leader in 1, 2, 1, 2:
+                transfer(cluster, leader)
+                time.sleep(0.3)
+                dropper.counts_at(3)
+            count = events.socket.recv(1 << 20).count(b"+sdown")
+            expect(count <= 12, f"four transfers have taken its name {count} times")
+
+
 def test_only_plain_writes_beside_subscribers_lose_their_connection():
     with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
         for reply in b":1\r\n", b"":

@@ -27,7 +27,11 @@ TEST(Steps, NamesKeepWordsAndLoseChance) {
       {"/data/snapBDpHGw/x", "snap#/x"},
       {"tmpk_x9wq2b", "tmp#"},
       {"MANIFEST-000004", "MANIFEST-#"}};
-  for (const auto& [path, name] : names) EXPECT_EQ(disk_step_name("sync", path), "sync " + name);
+  DiskStepNames steps;
+  for (const auto& [path, name] : names) {
+    EXPECT_EQ(steps.of("write", path, {}), "write " + name);
+    EXPECT_EQ(steps.of("sync", path, {}), "sync " + name);
+  }
   EXPECT_EQ(disk_step_name("rename", "log.7.new", "log.7"), "rename log.#.new log.#");
 }
 
