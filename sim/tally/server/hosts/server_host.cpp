@@ -216,12 +216,7 @@ void ServerHost::judge_exit() {
   // A founder that has never seen a leader ends if the others have gone on without it. It
   // cannot tell that from a foreign cluster at a peer's address, which does not know it either.
   const bool is_new = !has_promised_ || std::ssize(joined_groups_) + 1 < env_.params.groups();
-  const auto removes_it = [&](const Fault& fault) {
-    return fault.kind() == CHANGE_MEMBERS &&
-           std::ranges::count(fault.target(), number() + 1, &Target::node) == 0;
-  };
-  const bool may_be_removed =
-      env_.params.spares() > 0 || std::ranges::any_of(env_.plan, removes_it);
+  const bool may_be_removed = env_.params.spares() > 0 || !oracles_.changed_members().empty();
   const bool is_left_out = (may_be_removed || may_meet_foreign_peer_) && is_new &&
                            failure.find("refuses the connection") != std::string::npos;
   const bool has_cause = failure.empty() ? is_asked_to_stop_
