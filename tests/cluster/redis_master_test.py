@@ -166,6 +166,7 @@ def test_a_follower_stays_the_master_under_new_leaders():
             return words if node == 3 else [*words[:at], *words[at + 2:]]
 
     with OnePort(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        wait_for(lambda: named_port(cluster, 3), "a master")
         with Dropper(cluster, 3) as dropper, Client(cluster.redis_ports[3]) as events:
             events.ask("SUBSCRIBE +sdown")
             for leader in 1, 2, 1, 2:

@@ -142,9 +142,9 @@ class StoriesTest(ClusterTest):
         self.addCleanup(browser.close)
         browser.open(self.folder / "run.html")
         self.assertRegex(browser.evaluate("byId('culprits').innerText"),
-                         "(?s)client 0.*put k0 <b> → ok.*get k0")
+                         "(?s)client 0.*put k0 <b> → .ok..*get k0")
         self.assertRegex(browser.evaluate("culpritLabels.map((one) => one.text).join()"),
-                         "put k0 <b> → ok,get k0")
+                         "put k0 <b> → .ok.,get k0")
         self.assertGreater(browser.evaluate("byId('story').scrollTop"), 100)
         self.assertEqual(browser.errors(), [])
 

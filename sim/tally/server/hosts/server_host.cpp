@@ -23,6 +23,11 @@ namespace {
 // always asks for another turn would stop the clock.
 constexpr Duration kTurnTime = us(5);
 
+// Random runs change their members only with spares, but a scenario needs none to remove a node.
+bool may_lose_members(const Params& params, const RaftOracles& oracles) {
+  return params.spares() > 0 || !oracles.changed_members().empty();
+}
+
 }  // namespace
 
 ServerHost::ServerHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
@@ -111,7 +116,7 @@ void ServerHost::create_node() {
 void ServerHost::follow_advice() {
   files_ = server_files();
   // This founder is right, even if a foreign or removed node has turned it away.
-  if (env_.params.spares() > 0 || may_meet_foreign_peer_) {
+  if (may_lose_members(env_.params, oracles_) || may_meet_foreign_peer_) {
     for (const GroupOption& group : groups_of(options_)) {
       const std::string below = env_.params.groups() > 1 ? group.name + "/" : "";
       files_[fmt::format("{}/{}{}", options_.data_directory, below, kObjectionFile)] = "";
@@ -216,9 +221,8 @@ void ServerHost::judge_exit() {
   // A founder that has never seen a leader ends if the others have gone on without it. It
   // cannot tell that from a foreign cluster at a peer's address, which does not know it either.
   const bool is_new = !has_promised_ || std::ssize(joined_groups_) + 1 < env_.params.groups();
-  const bool may_be_removed = env_.params.spares() > 0 || !oracles_.changed_members().empty();
-  const bool is_left_out = (may_be_removed || may_meet_foreign_peer_) && is_new &&
-                           failure.find("refuses the connection") != std::string::npos;
+  const bool is_left_out = (may_lose_members(env_.params, oracles_) || may_meet_foreign_peer_) &&
+                           is_new && failure.find("refuses the connection") != std::string::npos;
   const bool has_cause = failure.empty() ? is_asked_to_stop_
                                          : is_disk_at_fault || is_failure_expected_ ||
                                                is_left_out || is_damaged() || has_lost_write();
