@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Runs the `console tutorial` blocks of the tutorial and the README, and compares all that they
-print, except for commits and real times. The README shows etcd, whose simulated times depend on the
-computer too.
+"""Runs the `console tutorial` blocks of pages, and compares what they print.
+
+For tutorial.md, that is all except commits and real times. Runs of real programs depend on the
+computer too, so for your-server.md it is the words without the numbers, and for the README the
+broken rule. The README takes a minute, and is run only if it is named.
 
 With --rewrite, as in `./dev tutorial`, writes today's seed, output and picture into the pages.
 
@@ -26,6 +28,7 @@ from pages_test import FENCE, STEP, TOP, blocks, run_in_one_shell
 
 LABEL = "console tutorial"
 TUTORIAL = TOP / "docs/tutorial.md"
+YOUR_SERVER = TOP / "docs/your-server.md"
 README = TOP / "README.md"
 BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve().parent
 WITH_BUG = BUILD / "tests/tallysim_tutorial"
@@ -37,6 +40,7 @@ cp "$top/$file" $file
 ln -s "$top/tests/bugs" tests
 ln -s "$top/examples" .
 ln -s "$build/bin/tallysim" build/release/bin
+PATH=$PWD/build/release/bin:$PATH
 unset "${{!GIT_@}}"
 export GIT_CEILING_DIRECTORIES=${{PWD%/*}}
 command -v git >/dev/null || git() {{ patch -s -p1 "${{@:2:$#-2}}" < "${{!#}}"; }}
@@ -50,10 +54,15 @@ function ./dev() {{
   build/release/bin/tallysim "${{1/sim/run}}" "${{@:2}}"
 }}
 """
-COMMIT = re.compile(r"(?<=commit )\S+(?=, \w+ level)")
-UNSTEADY = re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|"
-                      r"[\d,]+ ms, or [\d,]+ events per CPU second|[\d,]+ kB")
-SIMULATED_TIME = re.compile(r"^ *[\d.]+ ms", re.M)
+COMMIT = re.compile(r"(?<=commit )(?:[0-9a-f]{7,}|unknown)(?:-dirty)?")
+PROGRESS = re.compile(r"^tallysim: \[\d+:\d+\].*\n", re.M)
+UNSTEADY = {
+    TUTORIAL: re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|"
+                         r"[\d,]+ ms, or [\d,]+ events per CPU second|[\d,]+ kB"),
+    YOUR_SERVER: re.compile(r"^(faults that no|\d+ of \d+ steps|steps that|remark:|not tested).*\n|"
+                            r"digest \w+|[\d., ]", re.M),
+    README: re.compile(r"^(?!\$ |oracle:|rule:|violation:|written:|next:).*\n|\d", re.M),
+}
 
 
 def outputs_of(commands, directory):
@@ -64,7 +73,7 @@ def outputs_of(commands, directory):
     for command, (printed, code) in zip(steps, results):
         wanted = re.search(r"# exit code (\d+)$", command)
         assert code == (wanted[1] if wanted else "0"), f"$ {command}\nends with {code}:\n{printed}"
-    return [COMMIT.sub("...", printed) for printed, _ in results[1:]]
+    return [PROGRESS.sub("", COMMIT.sub("...", printed)) for printed, _ in results[1:]]
 
 
 def commands_of(text):
@@ -86,7 +95,7 @@ def up_to_date(page, directory):
     commands = commands_of(text)
     if page == TUTORIAL:
         commands = with_todays_seed(commands, directory)
-    unsteady = UNSTEADY if page == TUTORIAL else SIMULATED_TIME
+    unsteady = UNSTEADY[page]
     steps = (f"$ {command}\n{printed}"
              for command, printed in zip(commands, outputs_of(commands, directory)))
 
@@ -106,21 +115,22 @@ def test_the_kept_scenario_catches_the_bug(directory):
 
 def test_the_readme_quotes_the_cluster_file():
     [quoted] = blocks(README.read_text("utf-8"), "txtpb")
-    lines = (TOP / "examples/servers/etcd/cluster.txtpb").read_text("utf-8").splitlines()
+    lines = (TOP / "examples/servers/etcd/watch.txtpb").read_text("utf-8").splitlines()
     missing = [line for line in quoted.splitlines() if line not in lines]
     assert not missing, f"the README quotes lines that the cluster file of etcd lacks: {missing}"
 
 
-def has_etcd_of_the_readme():
-    return platform.machine() == "x86_64" and "3.4.23" in subprocess.getoutput("etcd --version")
+def has_programs_of_the_pages():
+    system = platform.freedesktop_os_release().get("VERSION_CODENAME")
+    return platform.machine() == "x86_64" and system == "bookworm"
 
 
-def take_picture(report):
+def take_picture(report, picture):
     from report_test import Browser
     browser = Browser()
     try:
         browser.open(report)
-        (TOP / "docs/report.png").write_bytes(base64.b64decode(browser.call("GET", "/screenshot")))
+        picture.write_bytes(base64.b64decode(browser.call("GET", "/screenshot")))
     finally:
         browser.close()
 
@@ -128,12 +138,16 @@ def take_picture(report):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rewrite", action="store_true")
-    rewrites = parser.parse_args().rewrite
+    parser.add_argument("pages", nargs="*", type=TOP.joinpath, default=[TUTORIAL, YOUR_SERVER])
+    options = parser.parse_args()
+    if not set(options.pages) <= set(UNSTEADY):
+        parser.error("the pages are docs/tutorial.md, docs/your-server.md and README.md")
+    rewrites = options.rewrite
     is_stale = False
     test_the_readme_quotes_the_cluster_file()
-    for page in TUTORIAL, README:
-        if page == README and not has_etcd_of_the_readme():
-            print("The README is skipped, because it needs etcd 3.4.23 on x86-64.")
+    for page in options.pages:
+        if page != TUTORIAL and not has_programs_of_the_pages():
+            print(f"{page.name} is skipped, because it shows Debian 12 on x86-64.")
             continue
         with tempfile.TemporaryDirectory() as name:
             directory = pathlib.Path(name, "clone")
@@ -146,7 +160,9 @@ def main():
                 test_the_kept_scenario_catches_the_bug(directory)
             if rewrites and real != shown:
                 if page == TUTORIAL:
-                    take_picture(directory / "lost-entry.html")
+                    take_picture(directory / "lost-entry.html", TOP / "docs/report.png")
+                if page == README:
+                    take_picture(directory / "story.html", TOP / "docs/etcd-report.png")
                 page.write_text(real, "utf-8")
     if is_stale and not rewrites:
         sys.exit("The output has changed. `./dev tutorial` writes it into the pages.")

@@ -47,7 +47,9 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
   const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
   const size_t ending =
       std::ranges::any_of(lines, is_involved) ? lines.size() : begin_of_ending(lines);
-  bool is_calm = std::ranges::any_of(lines, &TraceLine::is_fault);
+  // Logs matter from the first fault on, or without one from the first request.
+  const bool has_faults = std::ranges::any_of(lines, &TraceLine::is_fault);
+  bool is_calm = has_faults || std::ranges::any_of(lines, is_involved);
   std::set<std::string> calm_shapes;
   std::map<std::pair<Who, std::string>, int> counts;  // since the last fault
   std::vector<Interest> interests;
@@ -57,6 +59,7 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
       is_calm = false;
       counts.clear();
     }
+    if (!has_faults && is_request_line(line)) is_calm = false;
     const std::string shape = shape_of_line(line.text());
     const int count = ++counts[{line.who, shape}];
     const bool is_last = interests.size() >= ending;

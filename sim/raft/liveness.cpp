@@ -46,6 +46,7 @@ LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshot_piece_max_(en
 
 void LivenessPhase::begin(const std::vector<int64_t>& healed) {
   begun_at_ = env_.queue.now();
+  for (const auto& host : env_.hosts) start_counts_.push_back(host->start_count());
   for (const int64_t node : healed) healed_.push_back(static_cast<uint32_t>(node - 1));
   goal_ = Goal::kStart;
   continue_healing();
@@ -84,6 +85,11 @@ std::string LivenessPhase::healed_text() const {
 // Resumes the host if it is paused, and otherwise starts its node if it is down. Returns false
 // if it is too early to say whether the node runs.
 bool LivenessPhase::heal(RaftHost& host) {
+  // A removed founder may exit at each start. Its exit has been judged.
+  if (!host.has_process() && host.start_count() > start_counts_[host.number()]) {
+    const std::vector<NodeId> members = env_.oracles.changed_members();
+    if (!members.empty() && std::ranges::count(members, host.id()) == 0) return true;
+  }
   if (host.state() == Host::State::kPaused) {
     host.resume();
   } else {

@@ -139,7 +139,8 @@ class LivenessPhase {
   // allowed.
   bool allows_leader_change_ = false;
   VirtualTime begun_at_{};
-  bool is_ordinary_ = false;  // disks and links are
+  std::vector<uint64_t> start_counts_;  // by host, at the beginning
+  bool is_ordinary_ = false;            // disks and links are
   VirtualTime load_ends_at_{};
   size_t open_question_count_ = 0;  // of the last round
   // The hosts that were brought back up after the faults, and must now recover. Holds host numbers

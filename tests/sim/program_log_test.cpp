@@ -115,6 +115,15 @@ TEST(LostFiles, ComplaintsAndReadsComeFirst) {
           "| error in b", "| error in ./log.1."));
 }
 
+TEST(ProgramStory, LeavesOutTheLogOfTheBootIfOnlyRequestsAreToBlame) {
+  const std::vector<TraceLine> lines = {printed(1, 1, "welcome"), told(2, Who::client(0), "put"),
+                                        printed(3, 1, "compacting"),
+                                        told(4, Who::client(0), "get")};
+  const auto is_get = [](const TraceLine& line) { return line.text() == "get"; };
+  EXPECT_THAT(story_texts(program_story(lines, is_get, 60)),
+              ElementsAre("put", "| compacting", "get"));
+}
+
 TEST(ProgramStory, KeepsTheErrorThatTheVerdictQuotes) {
   std::vector<TraceLine> lines = {told(1, {Who::kFault}, "crash"), printed(2, 1, "error: log")};
   for (uint64_t event = 3; event < 100; ++event) {

@@ -291,7 +291,9 @@ check_servers() {
   need_servers "simulate more servers" "${packages_test[@]}" "${packages_servers[@]}" \
     "${packages_zookeeper[@]}" "${packages_postgresql[@]}" "${packages_dqlite[@]}"
   if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
+  need_unstable
   build release tallysim tallyd tallyctl tallyd_racy
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py README.md
   [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd
   TALLY_OLD_BIN_DIR=${TALLY_OLD_BIN_DIR:-$top/build/release-75526544/tree/build/release/bin} \
     python3 -B tests/servers/full.py
