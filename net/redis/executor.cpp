@@ -35,7 +35,8 @@ std::string permission_error(const RedisCall& call) {
 // Commands with a key or a session may be repeated, and so pass.
 bool meets_fence(const RedisParts& parts, const RedisConnection& connection,
                  std::string_view name) {
-  if (connection.id >= parts.fence_id || !connection.came_to_master || connection.failed_count > 0)
+  if ((connection.id >= parts.fence_id && !parts.awaits_successor) || !connection.came_to_master ||
+      connection.failed_count > 0)
     return false;
   const RedisCommand* command = find_redis_command(name);
   return command != nullptr &&
@@ -119,8 +120,7 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, std::string_view r
   }
   const bool needs_pass = pass == nullptr && !parts_.is_too_late_to_begin();
   if (meets_fence(parts_, connection, command->name)) {
-    const bool pauses =
-        parts_.fence_id == RedisParts::kPausesAll && (needs_pass || awaits_master(pass));
+    const bool pauses = connection.id >= parts_.fence_id && (needs_pass || awaits_master(pass));
     if (pauses || connection.is_busy()) return RedisStep::kWait;
     connection.closing = connection.must_linger = true;
     return RedisStep::kDone;

@@ -121,9 +121,9 @@ struct RedisParts {
   // Until this time, a new client may come because Sentinel has named this node.
   Time named_until = {};
   // Connections with lower ids that came to this node as the master begin no more plain writes.
-  // While no successor is known, this is kPausesAll, and they wait (see SentinelEvents).
-  static constexpr uint64_t kPausesAll = UINT64_MAX;
   uint64_t fence_id = 0;
+  // While no successor is known, the plain writes of the other such connections wait.
+  bool awaits_successor = false;
   std::unique_ptr<AddressProbe> probe = {};
   Time now = {};
   // When the node was asked to stop, or kNever.

@@ -239,19 +239,25 @@ void answer_subscription(const RedisCall& call) {
 void SentinelEvents::move_fence() {
   const RedisMaster& master = parts_.owner.redis_master();
   const bool is_named = master.id == parts_.config.node;
-  if (is_named || parts_.now >= parts_.named_until) {
-    parts_.fence_id = 0;
+  if (is_named || (parts_.awaits_successor && !connections_.has_answered()))
+    last_master_until_ = parts_.now + kConnectTime;
+  // The fence stays if this node is named again, because dropped connections may hold commands.
+  if (parts_.now >= fenced_until_) parts_.fence_id = 0;
+  if (is_named || parts_.now >= last_master_until_) {
+    parts_.awaits_successor = false;
     was_last_master_ = is_named && master.has_subscribers;
   } else if (was_last_master_ && master.has_leader &&
-             (parts_.fence_id != 0 || !parts_.is_stopping())) {
-    was_last_master_ = master.id == kNoNode;
-    parts_.fence_id = was_last_master_ ? RedisParts::kPausesAll : connections_.next_id();
+             (parts_.awaits_successor || !parts_.is_stopping())) {
+    parts_.awaits_successor = was_last_master_ = master.id == kNoNode;
+    if (was_last_master_) return;
+    parts_.fence_id = connections_.next_id();
+    fenced_until_ = last_master_until_;
   }
 }
 
 bool SentinelEvents::is_draining() const {
   if (parts_.is_stopping()) return !connections_.has_answered();
-  return was_last_master_ && is_down_ && (parts_.fence_id == 0 || !connections_.has_answered());
+  return was_last_master_ && is_down_ && (!parts_.awaits_successor || !connections_.has_answered());
 }
 
 void SentinelEvents::publish() {

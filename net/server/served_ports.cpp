@@ -118,7 +118,12 @@ NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
     return is_there && !links.redis_address(node).empty() ? report_of(node).state()
                                                           : net::Ports::CLOSED;
   };
-  if (state(last_master_) == net::Ports::DRAINING) return kNoNode;
+  const auto drains = [&](NodeId node) { return state(node) == net::Ports::DRAINING; };
+  if (drains(last_master_)) return kNoNode;
+  // A node that has just started, or was a candidate, may have missed the last master.
+  for (const auto& report : reports_) {
+    if (master_.id == kNoNode && drains(report.first)) return kNoNode;
+  }
   if (!links.redis_address(raft.leader()).empty() &&
       report_of(raft.leader()).address_problem().empty()) {
     return state(raft.leader()) == net::Ports::OPEN ? raft.leader() : kNoNode;
@@ -161,13 +166,14 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
     master_.id = NodeId(told->second.master());
     master_.address = told->second.master_address();
   } else {
-    // A follower that is named again waits too, or its late DRAINING would unname it each time.
+    // One that is named again waits too: there may have been another, or its own DRAINING is late.
     const NodeId before = std::exchange(master_.id, choose(raft, links));
-    const NodeId same = master_.id == raft.leader() ? last_master_ : before;
-    const bool is_another = master_.id != kNoNode && last_master_ != kNoNode && master_.id != same;
-    if (is_another && master_.has_subscribers && now < names_at) {
+    // The next leader would not hear of a master that is named during the handover.
+    const bool hands_over = raft.is_leader() && !raft.takes_proposals();
+    if (master_.id != kNoNode && master_.id != before && master_.has_subscribers &&
+        (hands_over || now < names_at)) {
       master_.id = kNoNode;
-      names_at_ = names_at;
+      if (!hands_over) names_at_ = names_at;
     }
     master_.address = links.redis_address(master_.id);
   }

@@ -241,7 +241,10 @@ class TallyPlanner final : public Planner {
       add_details(drawer, fault_id, params, fault);
     };
     std::vector<Fault> plan = draw_plan(seed, params, style);
+    const bool is_planned = is_server_level(params) && has_only_planned_changes(params, plan);
     ensure_effective_fault(seed, params, plan);
+    // A crash would switch off the judge of planned changes.
+    if (is_planned && plan.back().kind() == CRASH) plan.back().set_kind(STOP);
     aim_crash_points(seed, params, plan);
     add_rare_paths(seed, params, asked.params(), style, plan);
     if (asked.swarm() && asked.fault().empty()) {

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "sim/tally/server/hosts/port_oracle.h"
 #include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/server_options.h"
 
@@ -84,20 +85,21 @@ void FailoverClient::receive(Caller& caller) {
     caller.connection->set_waiting_count(--caller.open_count);
     caller.due_at = machine_.now() + pause() * static_cast<int64_t>(1 + caller.pipeline / 4);
     if (reply.is_unknown()) {
-      machine_.oracles().violate(
-          Oracle::kPlannedStop, "a planned change of the master leaves an increment in doubt",
-          fmt::format("n{} replies '{}' to INCR f{}", caller.connection->host() + 1, reply.text,
-                      caller.pipeline));
+      // Stops can leave no quorum, and sessions can expire.
+      machine_.ports().judge_redis_error(caller.connection->request(caller.sent_at, "INCR"),
+                                         reply.text);
+      ++caller.unknown_count;
     }
     const std::optional<int64_t> value = reply.type == ':' ? reply.number() : std::nullopt;
     if (!value) continue;
     machine_.oracles().count_answer(/*is_judged=*/true);
-    if (*value == ++caller.count) continue;
+    if (*value >= ++caller.count && *value <= caller.count + caller.unknown_count) continue;
     machine_.oracles().violate(
         Oracle::kPlannedStop, "a planned change of the master counts an increment twice",
         fmt::format("n{} replies {} to INCR f{}, but a client that repeats at +switch-master has "
-                    "had only {} replies",
-                    caller.connection->host() + 1, *value, caller.pipeline, caller.count));
+                    "had only {} replies, and {} with UNKNOWN",
+                    caller.connection->host() + 1, *value, caller.pipeline, caller.count,
+                    caller.unknown_count));
   }
   if (!is_open) caller.connection.reset();
 }
@@ -107,6 +109,7 @@ void FailoverClient::send(Caller& caller) {
   if (caller.open_count == 0 && machine_.now() < caller.due_at)
     return machine_.wake_at(caller.due_at);
   if (caller.open_count == 0) {
+    caller.sent_at = machine_.now();
     // Each increment needs a commit of its own, as those of many callers can.
     for (; caller.open_count < caller.pipeline; ++caller.open_count)
       caller.connection->out += fmt::format("INCR f{}\r\nPING\r\n", caller.pipeline);

@@ -1,6 +1,6 @@
 // FailoverClient does what go-redis does. Its callers increment at the master. When another master
 // is announced, it drops their connections, and repeats all that had no answer. It runs only where
-// all changes are planned, and then no increment may count twice or stay in doubt.
+// all changes are planned, and then no increment may count twice.
 #pragma once
 
 #include <array>
@@ -23,6 +23,8 @@ class FailoverClient {
     std::optional<ByteConnection> connection{};
     size_t open_count = 0;
     int64_t count = 0;
+    int64_t unknown_count = 0;  // no library repeats after this error
+    VirtualTime sent_at{};
     VirtualTime due_at{};
   };
 

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "sim/tally/server/hosts/port_oracle.h"
 #include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/server_options.h"
 #include "sim/workload/workload.h"
@@ -89,9 +90,9 @@ void SentinelClient::judge_answers(const RespReply& address, const RespReply& ro
   machine_.oracles().count_answer(/*is_judged=*/true);
   const std::string named = address.items[0].text + " " + address.items[1].text;
   const bool is_master = role.items.size() == 3 && role.items[0].text == "master";
-  const bool has_role =
-      is_master ? has_led(address_of(connection_->host()), committed_) : role.items.size() == 5;
-  demand(has_led(named, committed_) && has_role &&
+  const bool has_role = is_master ? may_be_master(address_of(connection_->host()), committed_)
+                                  : role.items.size() == 5;
+  demand(may_be_master(named, committed_) && has_role &&
              role.items[is_master ? 1 : 4].number() >= static_cast<int64_t>(committed_.value()),
          kWrongMaster,
          fmt::format("names {}, and replies '{}' to ROLE; entry {} was committed before", named,
@@ -101,7 +102,7 @@ void SentinelClient::judge_answers(const RespReply& address, const RespReply& ro
 void SentinelClient::judge_announcement(const std::string& text) {
   const std::string to = text.substr(text.rfind(' ', text.rfind(' ') - 1) + 1);
   const std::string name = cluster_name(machine_.env().params);
-  demand(has_led(to, LogIndex(0)), kWrongMaster, fmt::format("announces '{}'", text));
+  demand(may_be_master(to, LogIndex(0)), kWrongMaster, fmt::format("announces '{}'", text));
   demand(master_.empty() || (master_ != to && text == fmt::format("{} {} {}", name, master_, to)),
          kUnannounced, fmt::format("announces '{}' after {}", text, master_));
   master_ = to;
@@ -112,9 +113,11 @@ std::string SentinelClient::address_of(uint32_t host) const {
   return fmt::format("{} {}", to_socket_address({host, kRedisPort}, is_ipv6).host(), kRedisPort);
 }
 
-bool SentinelClient::has_led(const std::string& address, LogIndex since) const {
+bool SentinelClient::may_be_master(const std::string& address, LogIndex since) const {
   for (uint32_t host = 0; host < machine_.env().params.nodes(); ++host) {
-    if (address_of(host) == address) return oracles_.has_led_since(NodeId(host + 1), since);
+    if (address_of(host) != address) continue;
+    return oracles_.has_led_since(NodeId(host + 1), since) ||
+           machine_.ports().may_follower_stand_in(connection_->host(), machine_.now(), since);
   }
   return false;
 }

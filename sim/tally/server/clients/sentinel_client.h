@@ -2,6 +2,7 @@
 // node for the master. All simulated nodes have a Redis port, so these rules hold:
 //
 // - The master has led since the last commit before the question, and so has a node with that role.
+//   Only if such a leader has lost its address, a follower may stand in.
 // - A node that names a master has applied that commit.
 // - It announces each master before it names it, and each announcement follows on the one before.
 #pragma once
@@ -31,7 +32,7 @@ class SentinelClient {
   void judge_answers(const RespReply& address, const RespReply& role);
   void judge_announcement(const std::string& text);
   std::string address_of(uint32_t host) const;
-  bool has_led(const std::string& address, LogIndex since) const;
+  bool may_be_master(const std::string& address, LogIndex since) const;
   void demand(bool holds, std::string_view clause, std::string_view what) const;
 
   ClientMachine& machine_;

@@ -47,6 +47,14 @@ bool PortOracle::must_serve(const PortRequest& request, size_t group) const {
   return oracles_.answers(group).must_serve(server(request), request.sent_at);
 }
 
+bool PortOracle::may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since) const {
+  constexpr Duration kProbeTime = ms(3000);  // until a leader has seen that its address is back
+  return !must_serve({host, at - kProbeTime, {}}, 0) &&
+         std::ranges::any_of(hosts_with_lost_address_, [&](uint32_t lost) {
+           return oracles_.has_led_since(NodeId(lost + 1), since);
+         });
+}
+
 void PortOracle::demand(bool has_cause, const PortRequest& request, std::string_view reply) {
   oracles_.count_answer();
   if (has_cause) return;
@@ -90,10 +98,13 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
   // For ten seconds of its own clock, a former master ends old connections at a plain write.
   const bool is_plain_write = request.text.starts_with("INCR") ||
                               request.text.starts_with("DECR") || request.text == "MULTI";
-  const bool is_fenced = has_subscribers_ && is_plain_write && host.has_node() &&
-                         !host.status().is_leader() &&
-                         host.led_at() >= request.sent_at - ms(12'000) &&
-                         !oracles_.answers().must_serve(host, request.connected_at);
+  // They count from its last answer, to a write that can have begun ten seconds after its term.
+  const Duration fence_time = (ms(20'000) + ms(params_.raft().request_timeout_ms())) * 5 / 4;
+  const bool is_former_leader = host.deposed_at() >= request.sent_at - fence_time &&
+                                !oracles_.answers().must_serve(host, request.connected_at);
+  const bool is_fenced =
+      has_subscribers_ && is_plain_write &&
+      (is_former_leader || may_follower_stand_in(request.host, request.connected_at, LogIndex(0)));
   demand(!must_serve(request, 0) || is_fenced || was_crowded(request) ||
              limits.unread_bytes() > 0 || limits.redirect() ||
              oracles_.answers().failed_port_at(host) >= request.sent_at,

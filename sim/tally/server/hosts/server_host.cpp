@@ -188,7 +188,8 @@ void ServerHost::note_if_able() {
                        node().raft().leader() != kNoNode &&
                        node().state().applied_index() != LogIndex(0) && !node().is_disk_full() &&
                        node().state().applied_index() >= lag_.overdue_in(node().raft().term());
-  if (has_node() && node().raft().is_leader()) led_at_ = env_.queue.now();
+  const bool leads = has_node() && node().raft().is_leader();
+  if (std::exchange(has_led_, leads) && !leads) deposed_at_ = env_.queue.now();
   if (is_able) able_at_ = env_.queue.now();
 }
 

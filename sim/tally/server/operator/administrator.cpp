@@ -11,6 +11,7 @@
 #include "core/draw.h"
 #include "net/admin/admin.h"
 #include "sim/tally/server/drills/history_drill.h"
+#include "sim/tally/server/hosts/port_oracle.h"
 #include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/server_options.h"
 #include "sim/workload/workload.h"
@@ -221,6 +222,7 @@ bool Administrator::take_address(const Fault& fault, const RaftHost& host,
   if (address_faults_[host.number()] != nullptr) return false;
   address_faults_[host.number()] = &fault;
   tcp_.route(host.number(), machine);
+  machine_.ports().on_address_lost(host.number());
   for (uint32_t from = 0; from < tcp_.machine_count(); ++from) {
     tcp_.reset_connections(from, host.number());
   }
