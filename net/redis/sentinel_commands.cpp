@@ -238,20 +238,17 @@ void answer_subscription(const RedisCall& call) {
 
 void SentinelEvents::move_fence() {
   const RedisMaster& master = parts_.owner.redis_master();
-  const bool is_named = master.id == parts_.config.node;
-  if (is_named || (parts_.awaits_successor && !connections_.has_answered()))
-    last_master_until_ = parts_.now + kConnectTime;
   // The fence stays if this node is named again, because dropped connections may hold commands.
   if (parts_.now >= fenced_until_) parts_.fence_id = 0;
-  if (is_named || parts_.now >= last_master_until_) {
+  if (master.id == parts_.config.node) {
     parts_.awaits_successor = false;
-    was_last_master_ = is_named && master.has_subscribers;
+    was_last_master_ = master.has_subscribers;
   } else if (was_last_master_ && master.has_leader &&
              (parts_.awaits_successor || !parts_.is_stopping())) {
     parts_.awaits_successor = was_last_master_ = master.id == kNoNode;
     if (was_last_master_) return;
     parts_.fence_id = connections_.next_id();
-    fenced_until_ = last_master_until_;
+    fenced_until_ = parts_.now + kConnectTime;
   }
 }
 

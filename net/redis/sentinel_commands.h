@@ -49,7 +49,6 @@ class SentinelEvents {
   std::string address_;  // of the last master; empty: there has been none
   bool is_down_ = true;
   bool was_last_master_ = false;  // of clients that listen for the next
-  Time last_master_until_ = {};
   Time fenced_until_ = {};
 };
 

@@ -98,9 +98,9 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
   // For ten seconds of its own clock, a former master ends old connections at a plain write.
   const bool is_plain_write = request.text.starts_with("INCR") ||
                               request.text.starts_with("DECR") || request.text == "MULTI";
-  // They count from its last answer, to a write that can have begun ten seconds after its term.
-  const Duration fence_time = (ms(20'000) + ms(params_.raft().request_timeout_ms())) * 5 / 4;
-  const bool is_former_leader = host.deposed_at() >= request.sent_at - fence_time &&
+  // They count from the naming of its successor, which waits for the last answers.
+  const Duration fence_time = (ms(13'000) + ms(params_.raft().request_timeout_ms())) * 5 / 4;
+  const bool is_former_leader = host.successor_at() >= request.sent_at - fence_time &&
                                 !oracles_.answers().must_serve(host, request.connected_at);
   const bool is_fenced =
       has_subscribers_ && is_plain_write &&

@@ -188,8 +188,11 @@ void ServerHost::note_if_able() {
                        node().raft().leader() != kNoNode &&
                        node().state().applied_index() != LogIndex(0) && !node().is_disk_full() &&
                        node().state().applied_index() >= lag_.overdue_in(node().raft().term());
-  const bool leads = has_node() && node().raft().is_leader();
-  if (std::exchange(has_led_, leads) && !leads) deposed_at_ = env_.queue.now();
+  if (has_node()) {
+    const NodeId leader = node().raft().leader();
+    if (std::exchange(last_leader_, leader) != leader && has_led_) successor_at_ = env_.queue.now();
+    has_led_ |= leader == id();
+  }
   if (is_able) able_at_ = env_.queue.now();
 }
 

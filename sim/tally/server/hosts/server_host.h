@@ -62,7 +62,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool owes_answers(TcpSocket socket) const { return stopped_sockets_.contains(socket); }
   // The last time at which the server ran, and was able to serve clients.
   VirtualTime able_at() const { return able_at_; }
-  VirtualTime deposed_at() const { return deposed_at_; }
+  // When the server last saw the leader change, after it had been the leader itself.
+  VirtualTime successor_at() const { return successor_at_; }
   // The last time at which the server had as many sockets as one port may have connections.
   VirtualTime crowded_at() const { return crowded_at_; }
   // The nodes of the groups after the first that have started, by group.
@@ -159,8 +160,9 @@ class ServerHost final : public TallyHost, private GroupObserver {
   std::map<size_t, HandoverOracle> handovers_;  // by group
   std::vector<Signal> signals_;
   VirtualTime started_at_{};
-  bool has_led_ = false;  // after its last turn
-  VirtualTime deposed_at_ = VirtualTime::min();
+  bool has_led_ = false;
+  NodeId last_leader_;
+  VirtualTime successor_at_ = VirtualTime::min();
   VirtualTime able_at_ = VirtualTime::min();
   VirtualTime crowded_at_ = VirtualTime::min();
   bool has_stepped_ = false;  // the node has started or stepped in the last turn
