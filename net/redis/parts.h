@@ -61,6 +61,7 @@ struct RedisMaster {
   bool has_clients = false;      // some member has named a master to a client
   bool has_subscribers = false;  // some member has had one
   bool has_leader = false;
+  NodeId last_id = kNoNode;  // stays while there is no master
 };
 
 // The functions that RedisServer needs from the node in which it runs.

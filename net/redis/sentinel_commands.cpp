@@ -238,15 +238,16 @@ void answer_subscription(const RedisCall& call) {
 
 void SentinelEvents::move_fence() {
   const RedisMaster& master = parts_.owner.redis_master();
+  const bool has_successor = master.last_id != parts_.config.node;
   // The fence stays if this node is named again, because dropped connections may hold commands.
   if (parts_.now >= fenced_until_) parts_.fence_id = 0;
   if (master.id == parts_.config.node) {
     parts_.awaits_successor = false;
     was_last_master_ = master.has_subscribers;
-  } else if (was_last_master_ && master.has_leader &&
+  } else if (was_last_master_ && (master.has_leader || has_successor) &&
              (parts_.awaits_successor || !parts_.is_stopping())) {
-    parts_.awaits_successor = was_last_master_ = master.id == kNoNode;
-    if (was_last_master_) return;
+    parts_.awaits_successor = was_last_master_ = !has_successor;
+    if (!has_successor) return;
     parts_.fence_id = connections_.next_id();
     fenced_until_ = parts_.now + kConnectTime;
   }

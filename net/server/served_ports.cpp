@@ -57,6 +57,11 @@ bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
   master_.has_clients |= progress.ports().has_sentinel_clients();
   master_.has_subscribers |= progress.ports().has_subscribers();
   const auto old = reports_.extract(peer);
+  // Clients may follow this master, even if the peer no longer leads at the next step.
+  const NodeId named(progress.ports().master());
+  if (master_.id == kNoNode && named != kNoNode &&
+      (old.empty() || old.mapped().master() != named.value()))
+    master_.last_id = named;
   if (progress.has_ports()) reports_.emplace(peer, progress.ports());
   has_new_report_ |= old.empty()
                          ? progress.has_ports()
@@ -65,11 +70,11 @@ bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
 }
 
 bool ServedPorts::must_move_master(Time now, const Raft& raft, const net::MembersCommand& command) {
-  if (!raft.is_leader() || !master_.has_subscribers || last_master_ == raft.id() ||
-      raft.members().find(last_master_) == nullptr ||
-      std::ranges::count(command.to(), last_master_.value(), &net::Member::id) > 0)
+  if (!raft.is_leader() || !master_.has_subscribers || master_.last_id == raft.id() ||
+      raft.members().find(master_.last_id) == nullptr ||
+      std::ranges::count(command.to(), master_.last_id.value(), &net::Member::id) > 0)
     return false;
-  if (std::exchange(leaving_, last_master_) != last_master_) leaving_since_ = now;
+  if (std::exchange(leaving_, master_.last_id) != master_.last_id) leaving_since_ = now;
   return now < leaving_since_ + kMovingTime;
 }
 
@@ -119,7 +124,7 @@ NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
                                                           : net::Ports::CLOSED;
   };
   const auto drains = [&](NodeId node) { return state(node) == net::Ports::DRAINING; };
-  if (drains(last_master_)) return kNoNode;
+  if (drains(master_.last_id)) return kNoNode;
   // A node that has just started, or was a candidate, may have missed the last master.
   for (const auto& report : reports_) {
     if (master_.id == kNoNode && drains(report.first)) return kNoNode;
@@ -130,7 +135,7 @@ NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
   }
   // If all addresses have a problem, the probes may be wrong, and any master is better than none.
   const auto rank = [&](NodeId node) {
-    return std::tuple(report_of(node).address_problem().empty(), node == last_master_,
+    return std::tuple(report_of(node).address_problem().empty(), node == master_.last_id,
                       node == raft.leader());
   };
   NodeId chosen;
@@ -177,7 +182,7 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
     }
     master_.address = links.redis_address(master_.id);
   }
-  if (master_.id != kNoNode) last_master_ = master_.id;
+  if (master_.id != kNoNode) master_.last_id = master_.id;
   static const RedisMaster kNone;
   const RedisMaster& chosen = raft.is_leader() ? master_ : kNone;
   if (own_.master() == chosen.id.value() && own_.master_address() == chosen.address) {

@@ -56,7 +56,6 @@ class ServedPorts {
   std::string problem_;
   std::string warned_;
   RedisMaster master_;
-  NodeId last_master_;  // stays while there is none
 };
 
 }  // namespace tally
