@@ -70,12 +70,17 @@ bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
 }
 
 bool ServedPorts::must_move_master(Time now, const Raft& raft, const net::MembersCommand& command) {
-  if (!raft.is_leader() || !master_.has_subscribers || master_.last_id == raft.id() ||
-      raft.members().find(master_.last_id) == nullptr ||
-      std::ranges::count(command.to(), master_.last_id.value(), &net::Member::id) > 0)
-    return false;
-  if (std::exchange(leaving_, master_.last_id) != master_.last_id) leaving_since_ = now;
-  return now < leaving_since_ + kMovingTime;
+  if (!raft.is_leader() || !master_.has_subscribers) return false;
+  for (const auto& [node, report] : reports_) {
+    const bool may_hold_commands =
+        node == master_.last_id || report.state() == net::Ports::DRAINING;
+    if (!may_hold_commands || raft.members().find(node) == nullptr ||
+        std::ranges::count(command.to(), node.value(), &net::Member::id) > 0)
+      continue;
+    if (std::exchange(leaving_, node) != node) leaving_since_ = now;
+    return now < leaving_since_ + kMovingTime;
+  }
+  return false;
 }
 
 void ServedPorts::count_groups(const Raft& raft) {
