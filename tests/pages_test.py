@@ -96,7 +96,7 @@ def test_each_field_of_a_cluster_file_has_a_valid_example():
         body = source.split(f"message {message[1:]} {{")[1].split("\n  }")[0] if message \
             else source.rpartition("\n  }")[2]
         examples = re.findall(r"^\| `((\w+)[^`]*)`", section, re.M)
-        fields = set(re.findall(r"(\w+) = \d", body)) - {"nodes", "clients"}
+        fields = set(re.findall(r"(\w+) = \d", body)) - {"nodes", "clients", "default"}
         assert not (odd := fields ^ {name for _, name in examples}), f"cluster-file.md: {odd}"
         subprocess.run(["protoc", f"--encode=tally.sim.ClusterFile{message}", proto], cwd=TOP,
                        input=" ".join(text for text, _ in examples).encode(), check=True,

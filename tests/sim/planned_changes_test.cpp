@@ -3,11 +3,13 @@
 #include <gtest/gtest.h>
 
 #include "sim/replay/scenario.h"
+#include "sim/tally/server/server_level.h"
 
 namespace tally::sim {
 namespace {
 
 TEST(PlannedChanges, SomeRandomRunsOfServersHaveNoOtherFault) {
+  enable_server_level();
   Scenario scenario;
   ASSERT_EQ(parse_scenario("swarm: true params { level: SERVER }", "test", scenario), "");
   int count = 0;
