@@ -1,6 +1,6 @@
 #!/bin/bash
 # Shows the bug of lost-object.txtpb without the simulator. Needs minio, curl, and the ports 9001
-# to 9004. Exits with 1 if the object is lost.
+# to 9004. Exits with 1 if the object is lost, and with 2 if it cannot tell.
 set -u
 cd "$(mktemp -d)" || exit 2
 trap '{ kill -KILL $(jobs -p); wait; } 2>/dev/null; rm -rf "$PWD"' EXIT
@@ -29,4 +29,5 @@ sleep 5
 s3 1 bucket/object | tee answer
 printf '\nIts files:\n'
 find ./?/bucket -type f
-! grep -q NoSuchKey answer
+grep -q NoSuchKey answer && exit 1
+grep -qxE 'old|new' answer || exit 2

@@ -1,10 +1,12 @@
 #!/bin/bash
-# Shows the bugs of two scenarios without the simulator, and then exits with 1.
+# Shows the bugs of two scenarios without the simulator, and then exits with 1. 2: it cannot tell.
 # Needs the programs of Open vSwitch, and strace. It uses only Unix sockets.
-#
-# usage: outside.sh early-answer|skipped-snapshot
 set -u
-schema=$(realpath "$(dirname "$0")/kv.ovsschema") bug=$1
+schema=$(realpath "$(dirname "$0")/kv.ovsschema") bug=${1:-}
+if [[ $bug != early-answer && $bug != skipped-snapshot ]]; then
+  echo "usage: outside.sh early-answer|skipped-snapshot" >&2
+  exit 2
+fi
 cd "$(mktemp -d)" || exit 2
 export OVS_RUNDIR=$PWD
 trap 'stop 1 2 3; rm -rf "$PWD"' EXIT
@@ -40,6 +42,7 @@ if [[ $bug == early-answer ]]; then
   start 1 strace -f -o syncs -e trace=fsync -e inject=fsync:delay_enter=20s:when=2+ && sleep 3
   stop $follower
   write $leader early || exit 0
+  tail -n 1 syncs | grep -q 'fsync([0-9]*$' || exit 2
   echo "The write is acknowledged, although one node is down, and the other is still in a sync:"
   cat syncs
   write $leader later || printf '\nThe next write waits, as it should.\n'
@@ -48,6 +51,7 @@ else
   stop $leader
   start 1 && sleep 10
   write $follower stuck && exit 0
+  (($(grep -c mismatch 1.log) > 100)) || exit 2
   echo "Two nodes run, but commit nothing. Node 1 has refused $(grep -c mismatch 1.log) appends."
 fi
 exit 1

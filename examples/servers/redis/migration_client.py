@@ -18,14 +18,18 @@ def link_to(ip: str) -> io.BufferedRWPair:
     return socket.create_connection((ip, 6379), timeout=2).makefile("rwb")
 
 
-def read_reply(link: io.BufferedRWPair) -> str:
-    head = link.readline().decode().strip()
-    if not head:
+def whole(line: bytes) -> str:
+    if not line.endswith(b"\r\n"):
         raise ConnectionError("the server has closed the connection")
+    return line[:-2].decode()
+
+
+def read_reply(link: io.BufferedRWPair) -> str:
+    head = whole(link.readline())
     if head[0] == "*":
         return " ".join(read_reply(link) for _ in range(int(head[1:])))
     if head[0] == "$":
-        return "" if head == "$-1" else link.read(int(head[1:]) + 2).decode().strip()
+        return "" if head == "$-1" else whole(link.read(int(head[1:]) + 2))
     return head
 
 

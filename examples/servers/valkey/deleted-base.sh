@@ -1,9 +1,8 @@
 #!/bin/bash
-# Shows the bug of deleted-base.txtpb without the simulator, and then exits with 1.
+# Shows the bug of deleted-base.txtpb without the simulator, and then exits with 1. 2: it cannot tell.
 # Needs strace and redis-cli. It uses only a Unix socket.
-#
-# usage: deleted-base.sh valkey-server|redis-server
 set -u
+(($# == 1)) || { echo "usage: deleted-base.sh valkey-server|redis-server" >&2 && exit 2; }
 server=("$1" --port 0 --unixsocket socket --pidfile pid --appendonly yes --appendfsync always)
 cd "$(mktemp -d)" || exit 2
 trap 'rm -rf "$PWD"' EXIT
@@ -21,4 +20,6 @@ wait
 grep 'Fail to fsync' log || exit 2
 cat appendonlydir/*.manifest
 ls appendonlydir
-! timeout 3 "${server[@]}" | grep 'Unable to obtain'
+timeout 3 "${server[@]}" >log
+grep 'Unable to obtain' log && exit 1
+grep -i 'ready to accept' log || exit 2
