@@ -3,8 +3,10 @@
 
 import os
 import subprocess
+import tempfile
 import unittest
 
+from images import save_redis
 from simulated import EXAMPLES, ClusterTest
 
 # With several clients, a conditional write of NATS 2.9 can overwrite a concurrent write.
@@ -40,7 +42,11 @@ class ServersTest(ClusterTest):
         self.assertIn("incr.aof", self.sim("explain", "story.txtpb", codes=(0, 1)))
 
     def test_redis_loses_nothing_if_it_always_syncs_and_its_start_repairs(self):
-        self.sweep("../ci/cluster", "1..12")
+        cluster = self.write("cluster.txtpb", (EXAMPLES / "../ci/cluster.txtpb").read_text())
+        save_redis(self.folder / "server.tar")
+        with tempfile.TemporaryDirectory() as cache:
+            self.sim("sweep", "--cluster", cluster, "--seeds", "1..12",
+                     env={**os.environ, "XDG_CACHE_HOME": cache})
 
     def test_etcd(self):
         self.sweep("etcd/cluster", "1..1")

@@ -20,7 +20,9 @@ code=0
 show "$tallysim" sweep --cluster "$cluster" --stop-at-first --out "$out" "$@" || code=$?
 ((code == 1)) || exit "$code"
 capsule=$(grep -ls '^verdict: "violation"' "$out"/seed-*.capsule | sort -V | head -n 1)
-[[ -n $capsule ]] || exit "$code"
+failure=("$capsule")
+# A sweep saves nothing if already its run without faults fails.
+[[ -n $capsule ]] || failure=(--seed 1 --cluster "$cluster" --scenario no-faults)
 # Both commands may exit with 1 for the violation.
-show "$tallysim" shrink "$capsule" --for 2m --out "$out/story.txtpb" || (($? == 1))
+show "$tallysim" shrink "${failure[@]}" --for 2m --out "$out/story.txtpb" || (($? == 1))
 show "$tallysim" explain "$out/story.txtpb" || (($? == 1))
