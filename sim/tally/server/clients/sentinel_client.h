@@ -2,7 +2,7 @@
 // node for the master. All simulated nodes have a Redis port, so these rules hold:
 //
 // - The master has led since the last commit before the question, and so has a node with that role.
-//   Only if such a leader has lost its address, a follower may stand in.
+//   Only if such a leader cannot reach its address, a follower may stand in.
 // - A node that names a master has applied that commit.
 // - It announces each master before it names it, and each announcement follows on the one before.
 #pragma once

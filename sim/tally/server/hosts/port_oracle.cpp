@@ -49,8 +49,10 @@ bool PortOracle::must_serve(const PortRequest& request, size_t group) const {
 
 bool PortOracle::may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since) const {
   constexpr Duration kProbeTime = ms(3000);  // until a leader has seen that its address is back
-  return !must_serve({host, at - kProbeTime, {}}, 0) &&
-         std::ranges::any_of(hosts_with_lost_address_, [&](uint32_t lost) {
+  if (must_serve({host, at - kProbeTime, {}}, 0)) return false;
+  // A probe gets a second for four messages and their repetitions, on links like all others.
+  const bool can_probes_time_out = us(params_.network().latency_us_max()) > ms(50);
+  return can_probes_time_out || std::ranges::any_of(hosts_with_lost_address_, [&](uint32_t lost) {
            return oracles_.has_led_since(NodeId(lost + 1), since);
          });
 }

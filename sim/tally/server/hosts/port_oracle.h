@@ -36,7 +36,7 @@ class PortOracle {
   // Says that the address which this host advertises no longer leads to it.
   void on_address_lost(uint32_t host) { hosts_with_lost_address_.push_back(host); }
   // Returns true if a follower may be the master when `host` is asked `at` that time, because a
-  // node that has led since this entry has lost its address.
+  // node that has led since this entry cannot reach its own address.
   bool may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since) const;
 
   // `request` is valid, and `error` is no result of it.
