@@ -179,7 +179,8 @@ Trial try_without_faults(const SweepOptions& options) {
       result.is_unsupported()
           ? "This is a limit of the simulator, and says nothing about the programs."
           : "Check the commands, the ports and the model in the cluster file, and the "
-            "answers of its clients.",
+            "answers of its clients. If they are right, the servers have a bug that needs no "
+            "fault.",
       replay);
   return trial;
 }

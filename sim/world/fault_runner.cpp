@@ -171,15 +171,39 @@ void FaultRunner::count_fired_as(FaultKind kind, VirtualTime begun_at) {
   first = std::min(first, begun_at);
 }
 
+std::map<FaultKind, VirtualTime> FaultRunner::first_fired_at() const {
+  std::map<FaultKind, VirtualTime> all = first_fired_at_;
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
+    if (!is_felt(position)) continue;
+    const VirtualTime begun_at = fault_states_[position].begun_at;
+    VirtualTime& first = all.try_emplace(env_.plan[position].kind(), begun_at).first->second;
+    first = std::min(first, begun_at);
+  }
+  return all;
+}
+
+// Returns true if a node has met this fault, which may not have been counted yet.
+bool FaultRunner::is_felt(size_t position) const {
+  const FaultState& state = fault_states_[position];
+  if (env_.plan[position].kind() == SYNC_FAILS) {
+    return std::ranges::any_of(state.targets, [&](uint32_t number) {
+      const SimDisk& disk = env_.hosts[number]->disk();
+      return acts_on(position, number) && disk.io_error_count() > 0 && !disk.sync_fails();
+    });
+  }
+  return exposures_.contains(position) &&
+         env_.cluster.exposure_to(env_.plan[position], state.targets, state.affected_links) !=
+             exposures_.at(position);
+}
+
 void FaultRunner::count_felt_faults() {
   for (auto one = exposures_.begin(); one != exposures_.end();) {
-    const auto [position, before] = *one;
+    const size_t position = one->first;
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
-    const bool is_felt =
-        env_.cluster.exposure_to(fault, state.targets, state.affected_links) != before;
-    one = is_felt || state.ended ? exposures_.erase(one) : std::next(one);
-    if (is_felt) {
+    const bool has_fired = is_felt(position);
+    one = has_fired || state.ended ? exposures_.erase(one) : std::next(one);
+    if (has_fired) {
       count_fired(position);
     } else if (state.ended) {
       ++no_effect_count_;

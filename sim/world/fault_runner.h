@@ -97,8 +97,8 @@ class FaultRunner {
   const std::vector<uint64_t>& fired() const { return fired_; }
   // The faults that have ended before the nodes used what they disturb.
   const std::map<FaultKind, uint64_t>& unfelt() const { return unfelt_; }
-  // For each kind, when the first fault began that has had an effect.
-  const std::map<FaultKind, VirtualTime>& first_fired_at() const { return first_fired_at_; }
+  // For each kind, when the first fault began that has had an effect, even in the running event.
+  std::map<FaultKind, VirtualTime> first_fired_at() const;
   // The pairs of fault kinds that have acted at the same time. They show which combinations of
   // faults were tested. In each pair, the kind with the lower number comes first.
   const std::set<std::pair<FaultKind, FaultKind>>& coincided() const { return coincided_; }
@@ -188,6 +188,7 @@ class FaultRunner {
   void trace_undone_names(const Host& host);
   void count_fired(size_t position);
   void count_fired_as(FaultKind kind, VirtualTime begun_at);
+  bool is_felt(size_t position) const;
   void count_felt_faults();
   bool acts_on(size_t position, uint32_t number) const;
   bool keeps_host_down(size_t position, uint32_t number) const;

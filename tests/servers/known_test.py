@@ -165,6 +165,16 @@ class Admissions(ToyTest):
         self.python(LOSSY_LOG, 'model: "log" admits_after { rule: "an item is lost" }')
         self.assertIn("admits_after needs", self.sweep("1..1", code=2))
 
+    def test_a_fault_excuses_what_the_node_says_at_once(self):
+        broken = '{"antithesis_assert": {"assert_type": "unreachable", "id": "no"}}'
+        script = (f"echo is up; while head -c 9000 /dev/zero >>f && sync f; do sleep 0.05; done\n"
+                  f"echo '{broken}' >$ANTITHESIS_OUTPUT_DIR/sdk.jsonl; sleep 99")
+        for kind, other in ("DISK_FULL", "SYNC_FAILS"), ("SYNC_FAILS", "DISK_FULL"):
+            for admitted, wanted in (kind, "ok"), (other, "assertion: no"):
+                with self.subTest(kind=kind, admitted=admitted):
+                    self.shell(script, f'admits_after {{ rule: "no" faults: {admitted} }}')
+                    self.assertEqual(self.outcome(fault(kind, 99, more="duration_ms: 200")), wanted)
+
     def test_one_anomaly_hides_no_other(self):
         self.write("cluster.txtpb", IDLE + 'check: "cat {here}/verdict" admits: "G-single"')
         for types, wanted in (":G-single", "ok"), (":G-single :G0", "rule: G0"):
