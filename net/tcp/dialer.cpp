@@ -56,27 +56,42 @@ void Dialer::on_resolved(Resolved resolved) {
   continue_or_fail();
 }
 
-// Returns false if no attempt is under way afterwards.
+bool Dialer::begin_attempt(const SocketAddress& address, bool is_repetition) {
+  Opened<Socket> opened = platform_.connect(address);
+  if (opened.socket == nullptr) {
+    record(address, opened.status);
+    return false;
+  }
+  Attempt& attempt = attempts_.emplace_back(*this, address, is_repetition);
+  attempt.socket = std::move(opened.socket);
+  attempt.socket->set_unacknowledged_timeout(kUnacknowledgedTimeout);
+  attempt.socket->watch(kWritable, attempt);
+  return true;
+}
+
+// Returns false if no first attempt is under way afterwards.
 bool Dialer::try_next_address() {
   next_attempt_ = nullptr;
   while (!untried_.empty()) {
-    Opened<Socket> opened = platform_.connect(untried_.back());
+    const bool has_begun = begin_attempt(untried_.back(), /*is_repetition=*/false);
     untried_.pop_back();
-    if (opened.socket == nullptr) {
-      record(opened.status);
-      continue;
-    }
+    if (!has_begun) continue;
     begun_at_ = platform_.now();
-    Attempt& attempt = attempts_.emplace_back(*this, std::move(opened.socket));
-    attempt.socket->set_unacknowledged_timeout(kUnacknowledgedTimeout);
-    attempt.socket->watch(kWritable, attempt);
     if (!untried_.empty()) {
       next_attempt_ =
           platform_.call_at(begun_at_ + kNextAttemptDelay, [this] { continue_or_fail(); });
     }
     break;
   }
-  return !attempts_.empty();
+  if (std::ranges::all_of(attempts_, &Attempt::is_repetition)) return false;
+  if (untried_.empty() && !refusing_.empty()) {
+    next_attempt_ = platform_.call_at(platform_.now() + kNextAttemptDelay, [this] {
+      for (const SocketAddress& address : std::exchange(refusing_, {}))
+        begin_attempt(address, /*is_repetition=*/true);
+      continue_or_fail();
+    });
+  }
+  return true;
 }
 
 void Dialer::continue_or_fail() {
@@ -88,13 +103,14 @@ void Dialer::continue_or_fail() {
 void Dialer::on_attempt_ended(Attempt& attempt) {
   const SocketStatus status = attempt.socket->connect_status();
   if (status == SocketStatus::kOk) return finish({.socket = std::move(attempt.socket)});
-  record(status);
+  record(attempt.address, status);
   attempts_.remove_if([&](const Attempt& each) { return &each == &attempt; });
   continue_or_fail();
 }
 
 // A refusal says more than other errors: the computer is there, but the process is not.
-void Dialer::record(SocketStatus status) {
+void Dialer::record(const SocketAddress& address, SocketStatus status) {
+  if (status == SocketStatus::kRefused) refusing_.push_back(address);
   if (failure_ != SocketStatus::kRefused) failure_ = status;
 }
 

@@ -2,7 +2,8 @@
 //
 // A name can have several addresses, and one of them may drop all packets, as filtered IPv6 does.
 // So the dialer tries the next address after a short time, without giving up the earlier ones. The
-// first connection wins.
+// first connection wins. While an address is silent, those that have refused are asked again,
+// because their process may be starting.
 #pragma once
 
 #include <functional>
@@ -43,19 +44,22 @@ class Dialer {
 
  private:
   struct Attempt final : Watcher {
-    Attempt(Dialer& its_dialer, std::unique_ptr<Socket> its_socket)
-        : dialer(its_dialer), socket(std::move(its_socket)) {}
+    Attempt(Dialer& its_dialer, const SocketAddress& to, bool repeats)
+        : dialer(its_dialer), address(to), is_repetition(repeats) {}
     void on_ready(Events /*events*/) override { dialer.on_attempt_ended(*this); }
 
     Dialer& dialer;
+    const SocketAddress address;
+    const bool is_repetition;
     std::unique_ptr<Socket> socket;
   };
 
   void on_resolved(Resolved resolved);
+  bool begin_attempt(const SocketAddress& address, bool is_repetition);
   bool try_next_address();
   void continue_or_fail();
   void on_attempt_ended(Attempt& attempt);
-  void record(SocketStatus status);
+  void record(const SocketAddress& address, SocketStatus status);
   void finish(Result result);
 
   Platform& platform_;
@@ -64,6 +68,7 @@ class Dialer {
   Time begun_at_;
   std::unique_ptr<Pending> lookup_;
   std::vector<SocketAddress> untried_;  // the next one is the last
+  std::vector<SocketAddress> refusing_;
   std::list<Attempt> attempts_;
   std::unique_ptr<Pending> next_attempt_;
   SocketStatus failure_ = SocketStatus::kFailed;

@@ -419,6 +419,9 @@ void PeerLinks::on_handshake_checked(NodeId id, const PortUser::Verdict& verdict
     may_be_known_to_peers_ = true;
     add_peer(id);
     connect_soon(*find_peer(id));
+    // Its time down must not lengthen the pause after a further failure, such as of a look-up.
+    const size_t address_count = std::max<size_t>(1, roster_.addresses_of(id).size());
+    for (Link& link : find_peer(id)->lanes) link.failure_count %= address_count;
   }
   Peer* peer = find_peer(id);
   if (peer == nullptr) return;

@@ -35,7 +35,6 @@ Params with_planned_changes(uint64_t seed, Params params) {
   network.set_loss_ppm(0);
   network.set_bandwidth_bytes_per_ms(0);
   params.mutable_server()->set_connections_max(Params::Server().connections_max());
-  params.mutable_server()->set_names(0);  // lookups are slow, or fail
   Params::Faults& faults = *params.mutable_faults();
   for (const FaultKind kind : random_kinds()) {
     if (!is_planned_change(kind)) set_weight(faults, kind, 0);
@@ -53,7 +52,6 @@ bool has_only_planned_changes(const Params& params, const std::vector<Fault>& pl
   return !plan.empty() && std::ranges::all_of(plan, is_planned_change, &Fault::kind) &&
          network.latency_us_max() <= quick_us(params) && network.heavy_tail_ppm() == 0 &&
          network.loss_ppm() == 0 && network.bandwidth_bytes_per_ms() == 0 &&
-         params.server().names() == 0 &&
          params.server().connections_max() >= Params::Server().connections_max();
 }
 
