@@ -58,6 +58,11 @@ inline constexpr std::string_view kSafetyPhaseExtended = "safety_phase_extended"
 inline constexpr std::string_view kUnheardCandidacy = "unheard_candidacy";
 // A leader hands over to a node whose disk has lost entries, which the leader cannot know.
 inline constexpr std::string_view kTransferToDamagedNode = "transfer_to_damaged_node";
+// A follower acts as the master of Sentinel, and a leader has not reached its own Redis address.
+inline constexpr std::string_view kFollowerStandsIn = "follower_stands_in";
+// An increment has ended with UNKNOWN although all changes are planned, so a count may be higher by
+// one. Stops can leave no quorum, and sessions and requests can expire.
+inline constexpr std::string_view kUnknownInPlannedRun = "unknown_in_planned_run";
 
 }  // namespace excuse
 }  // namespace tally::sim

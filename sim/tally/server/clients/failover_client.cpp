@@ -85,10 +85,10 @@ void FailoverClient::receive(Caller& caller) {
     caller.connection->set_waiting_count(--caller.open_count);
     caller.due_at = machine_.now() + pause() * static_cast<int64_t>(1 + caller.pipeline / 4);
     if (reply.is_unknown()) {
-      // Stops can leave no quorum, and sessions can expire.
       machine_.ports().judge_redis_error(caller.connection->request(caller.sent_at, "INCR"),
                                          reply.text);
       ++caller.unknown_count;
+      machine_.oracles().excuse(excuse::kUnknownInPlannedRun, reply.text);
     }
     const std::optional<int64_t> value = reply.type == ':' ? reply.number() : std::nullopt;
     if (!value) continue;

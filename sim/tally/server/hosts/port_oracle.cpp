@@ -47,14 +47,18 @@ bool PortOracle::must_serve(const PortRequest& request, size_t group) const {
   return oracles_.answers(group).must_serve(server(request), request.sent_at);
 }
 
-bool PortOracle::may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since) const {
+bool PortOracle::may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since) {
   constexpr Duration kProbeTime = ms(3000);  // until a leader has seen that its address is back
   if (must_serve({host, at - kProbeTime, {}}, 0)) return false;
-  // A probe gets a second for four messages and their repetitions, on links like all others.
-  const bool can_probes_time_out = us(params_.network().latency_us_max()) > ms(50);
-  return can_probes_time_out || std::ranges::any_of(hosts_with_lost_address_, [&](uint32_t lost) {
-           return oracles_.has_led_since(NodeId(lost + 1), since);
-         });
+  for (const auto& each : hosts_) {
+    if (!static_cast<const ServerHost&>(*each).has_missed_itself() ||
+        !oracles_.has_led_since(each->id(), since))
+      continue;
+    oracles_.excuse(excuse::kFollowerStandsIn,
+                    fmt::format("n{} has not reached its own address", each->id().value()));
+    return true;
+  }
+  return false;
 }
 
 void PortOracle::demand(bool has_cause, const PortRequest& request, std::string_view reply) {
@@ -104,12 +108,14 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
   const Duration fence_time = (ms(13'000) + ms(params_.raft().request_timeout_ms())) * 5 / 4;
   const bool is_former_leader = host.successor_at() >= request.sent_at - fence_time &&
                                 !oracles_.answers().must_serve(host, request.connected_at);
-  const bool is_fenced =
-      has_subscribers_ && is_plain_write &&
-      (is_former_leader || may_follower_stand_in(request.host, request.connected_at, LogIndex(0)));
-  demand(!must_serve(request, 0) || is_fenced || was_crowded(request) ||
-             limits.unread_bytes() > 0 || limits.redirect() ||
-             oracles_.answers().failed_port_at(host) >= request.sent_at,
+  const auto is_fenced = [&] {
+    return has_subscribers_ && is_plain_write &&
+           (is_former_leader ||
+            may_follower_stand_in(request.host, request.connected_at, LogIndex(0)));
+  };
+  demand(!must_serve(request, 0) || was_crowded(request) || limits.unread_bytes() > 0 ||
+             limits.redirect() || oracles_.answers().failed_port_at(host) >= request.sent_at ||
+             is_fenced(),
          request, "the end of the connection");
 }
 

@@ -33,11 +33,9 @@ class PortOracle {
   void on_abandoned(uint32_t host, size_t count);
   // Says that a client may have subscribed to the events of Sentinel.
   void on_subscribed() { has_subscribers_ = true; }
-  // Says that the address which this host advertises no longer leads to it.
-  void on_address_lost(uint32_t host) { hosts_with_lost_address_.push_back(host); }
   // Returns true if a follower may be the master when `host` is asked `at` that time, because a
-  // node that has led since this entry cannot reach its own address.
-  bool may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since) const;
+  // node that has led since this entry has not reached its own address. That is an excuse.
+  bool may_follower_stand_in(uint32_t host, VirtualTime at, LogIndex since);
 
   // `request` is valid, and `error` is no result of it.
   void judge_redis_error(const PortRequest& request, std::string_view error);
@@ -72,7 +70,6 @@ class PortOracle {
   TallyOracles& oracles_;
   std::vector<Load> loads_;  // by host
   bool has_subscribers_ = false;
-  std::vector<uint32_t> hosts_with_lost_address_;
 };
 
 }  // namespace tally::sim

@@ -10,6 +10,7 @@
 #include "net/redis/redis_server.h"
 #include "sim/plan/streams.h"
 #include "sim/raft/message_narrator.h"
+#include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/server_options.h"
 #include "sim/tally/tally_oracles.h"
 #include "sim/workload/workload.h"
@@ -101,6 +102,11 @@ void ServerHost::create_node() {
   if (narrator_of(env_.network) != nullptr) {
     config.on_log = [this](std::string_view lines) { on_log(lines); };
   }
+  config.on_close = [this, misses = 0](const SocketAddress& remote, std::string_view head) mutable {
+    if (remote.port != kRedisPort) return;
+    misses = head == "+P" ? 0 : misses + 1;
+    has_missed_itself_ |= misses >= 3;
+  };
   platform_ = std::make_unique<SimPlatform>(std::move(config));
   server_ = std::make_unique<Server>(*platform_, options_, *machine_, [this](ServerOptions& fresh) {
     fresh = options_;

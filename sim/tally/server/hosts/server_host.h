@@ -64,6 +64,9 @@ class ServerHost final : public TallyHost, private GroupObserver {
   VirtualTime able_at() const { return able_at_; }
   // When the server last saw the leader change, after it had been the leader itself.
   VirtualTime successor_at() const { return successor_at_; }
+  // Returns true if a process of this host has had no PONG from its own Redis port three times in
+  // a row.
+  bool has_missed_itself() const { return has_missed_itself_; }
   // The last time at which the server had as many sockets as one port may have connections.
   VirtualTime crowded_at() const { return crowded_at_; }
   // The nodes of the groups after the first that have started, by group.
@@ -154,6 +157,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   const std::unique_ptr<StateMachine> machine_;
   ServerOptions options_;                     // what a reload would read now
   std::map<std::string, std::string> files_;  // what the operator has written
+  bool has_missed_itself_ = false;
   std::unique_ptr<SimPlatform> platform_;
   std::unique_ptr<Server> server_;
   std::map<size_t, const Node*> other_nodes_;   // by group, without the first

@@ -11,7 +11,6 @@
 #include "core/draw.h"
 #include "net/admin/admin.h"
 #include "sim/tally/server/drills/history_drill.h"
-#include "sim/tally/server/hosts/port_oracle.h"
 #include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/server_options.h"
 #include "sim/workload/workload.h"
@@ -222,7 +221,6 @@ bool Administrator::take_address(const Fault& fault, const RaftHost& host,
   if (address_faults_[host.number()] != nullptr) return false;
   address_faults_[host.number()] = &fault;
   tcp_.route(host.number(), machine);
-  machine_.ports().on_address_lost(host.number());
   for (uint32_t from = 0; from < tcp_.machine_count(); ++from) {
     tcp_.reset_connections(from, host.number());
   }

@@ -74,13 +74,18 @@ class SimPlatform::SimSocket final : public Socket {
   SimSocket(SimPlatform& platform, TcpSocket socket)
       : own_(platform, socket),
         remote_(to_socket_address(own_.tcp.remote_address(socket), platform.config_.is_ipv6)) {}
+  ~SimSocket() override {
+    if (own_.platform.config_.on_close) own_.platform.config_.on_close(remote_, head_);
+  }
 
   void watch(Events events, Watcher& watcher) override { own_.watch(events, watcher); }
   Arrived receive(size_t bytes_max) override {
     CHECK(bytes_max > 0 && bytes_max <= kReceiveBytesMax);
     std::string& buffer = own_.platform.received_;
     buffer.clear();
-    return {to_socket_status(own_.tcp.receive(own_.socket, bytes_max, buffer).status), buffer};
+    const TcpStatus status = own_.tcp.receive(own_.socket, bytes_max, buffer).status;
+    if (head_.size() < 2) head_.append(buffer, 0, 2 - head_.size());
+    return {to_socket_status(status), buffer};
   }
   Sent send(std::string_view bytes) override {
     CHECK(!bytes.empty());
@@ -98,6 +103,7 @@ class SimPlatform::SimSocket final : public Socket {
  private:
   Descriptor own_;
   const SocketAddress remote_;
+  std::string head_;
 };
 
 class SimPlatform::SimListener final : public ListeningSocket {

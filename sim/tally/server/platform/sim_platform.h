@@ -37,6 +37,8 @@ class SimPlatform final : public Platform {
     bool has_dead_addresses = false;
     bool is_ipv6 = false;
     std::function<void(std::string_view lines)> on_log = nullptr;
+    // Called when the process closes a socket, with the first two bytes that it has read there.
+    std::function<void(const SocketAddress& remote, std::string_view head)> on_close = nullptr;
     // For a process on a Fiber: returns at this time, or when something else is due.
     std::function<void(Time until)> wait = nullptr;
   };
