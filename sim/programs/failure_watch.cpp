@@ -80,6 +80,12 @@ std::string FailureWatch::Marked::clause() const {
               words.find(matched) != words.npos ? words : both(matched, words));
 }
 
+std::string FailureWatch::with_first_line(const std::string& clause) const {
+  if (lines_.empty()) return clause;
+  const std::string words = lines_.front().quote.symptom();
+  return clause.find(words) != clause.npos ? clause : with_symptom(clause, words);
+}
+
 void FailureWatch::report_line(const Marked& marked) {
   program_.blame(
       marked.clause(),

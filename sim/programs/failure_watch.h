@@ -26,6 +26,8 @@ class FailureWatch {
   bool has_crash() const { return crash_.has_value(); }
   // Returns how long it still waits before report(), or nullopt if it has seen nothing.
   std::optional<Duration> time_left() const;
+  // Returns the clause of a node's end, with the marked line that counts as a part of it.
+  std::string with_first_line(const std::string& clause) const;
   // Reports the first failure that it has seen, if any.
   void report();
   // Reports all, so that a known one hides no other.

@@ -310,7 +310,7 @@ void ProcessHost::judge_exit() {
   if (age < programs_.setup.starts_within) {
     clause = start_count() == 1 ? "a server does not start" : "a server does not start again";
   }
-  program_.blame(with_symptom(clause, program_.symptom()),
+  program_.blame(failures_.with_first_line(with_symptom(clause, program_.symptom())),
                  fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
                              start_count() == 1 ? "start" : "restart", program_.last_words()),
                  programs_.now(), programs_.now() - std::min(age, ms(100)));

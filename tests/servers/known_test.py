@@ -25,6 +25,12 @@ class Known(ToyTest):
     def fragile(self, known="", flaw=":"):
         self.shell(FRAGILE.format(flaw=flaw), "survives: [KILL, STOP, PAUSE] " + known)
 
+    def test_a_marked_line_tells_ends_with_one_error_apart(self):
+        for reason in "a gap", "no member":
+            self.shell(f"echo is up; sleep 0.2; echo WARN unusable: {reason}; echo fatal; exit 1",
+                       nodes='fails_when: "unusable"')
+            self.assertRegex(self.outcome(), f"fatal: WARN unusable {reason}$")
+
     def test_the_printed_line_sets_a_failure_aside_and_no_other(self):
         self.fragile()
         lines = set(re.findall("to set it aside: (.*)", self.sweep("1..12", code=1)))
