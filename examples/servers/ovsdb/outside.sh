@@ -1,10 +1,10 @@
 #!/bin/bash
-# Shows the bugs of two scenarios without the simulator, and then exits with 1. 2: it cannot tell.
+# Shows the bugs of three scenarios without the simulator, and then exits with 1. 2: it cannot tell.
 # Needs the programs of Open vSwitch, and strace. It uses only Unix sockets.
 set -u
 schema=$(realpath "$(dirname "$0")/kv.ovsschema") bug=${1:-}
-if [[ $bug != early-answer && $bug != skipped-snapshot ]]; then
-  echo "usage: outside.sh early-answer|skipped-snapshot" >&2
+if [[ $bug != early-answer && $bug != skipped-snapshot && $bug != half-joined ]]; then
+  echo "usage: outside.sh early-answer|skipped-snapshot|half-joined" >&2
   exit 2
 fi
 cd "$(mktemp -d)" || exit 2
@@ -25,6 +25,17 @@ write() { # NODE KEY
 
 ovsdb-tool create-cluster 1.db "$schema" unix:1.raft
 for n in 2 3; do ovsdb-tool join-cluster $n.db kv unix:$n.raft unix:1.raft; done
+if [[ $bug == half-joined ]]; then
+  # Node 2 is killed when it has saved the leader's snapshot. Its first rename is that of 2.pid.
+  start 1 && sleep 2
+  start 2 strace -o renames -e trace=/rename -e inject=/rename:delay_exit=4s:when=2 && sleep 2
+  stop 2 && sleep 3
+  grep -q "2.db.tmp.*DELAYED" renames || exit 2
+  start 2 && sleep 3
+  grep 'does not belong' 2.log && exit 1
+  write 2 joined && exit 0
+  exit 2
+fi
 for n in 1 2 3; do start $n && sleep 2; done
 write 1 first || exit 2
 
