@@ -326,6 +326,12 @@ std::string warnings_text(const net::Status& status) {
         status.id(), status.commit_us() / 1000, counted(status.queued_writes(), "write"),
         status.queue_us() / 1000, counted(status.shed_requests(), "request"));
   }
+  if (status.ports().is_unreached()) {
+    text += fmt::format(
+        "node {}: has not reached its --redis-advertise since its start. Unless a NAT explains "
+        "that, clients cannot either: repair the address, or let another node lead\n",
+        status.id());
+  }
   if (status.quorum_full()) {
     text += fmt::format(
         "node {}: is the leader, but refuses increments because a majority of the nodes have full "

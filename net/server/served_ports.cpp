@@ -160,7 +160,7 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
   const bool has_new_state =
       own_.address_problem() != problem || own_.has_subscribers() != master_.has_subscribers ||
       own_.state() != state || own_.has_sentinel_clients() != master_.has_clients;
-  is_unchecked_ = probe != nullptr && probe->has_never_connected();
+  own_.set_is_unreached(probe != nullptr && probe->has_never_connected());
   own_.set_state(state);
   own_.set_has_sentinel_clients(master_.has_clients);
   own_.set_has_subscribers(master_.has_subscribers);
@@ -200,7 +200,7 @@ bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::
 
 std::string ServedPorts::take_warning() {
   std::string_view text = problem_.empty() ? own_.address_problem() : problem_;
-  if (text.empty() && is_unchecked_)
+  if (text.empty() && own_.is_unreached())
     text =
         "this node has never reached its --redis-advertise. Unless a NAT explains that, clients "
         "cannot either";

@@ -46,7 +46,6 @@ class ServedPorts {
   const std::string group_;
   const Duration reading_time_;  // for the clients of a former master, to take its last answers
   Time names_at_ = kNever;
-  bool is_unchecked_ = false;
   NodeId leaving_;
   Time leaving_since_;
   net::Ports own_;

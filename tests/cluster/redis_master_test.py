@@ -198,6 +198,8 @@ def test_an_address_that_dies_is_not_named_but_one_behind_a_nat_is():
     with Advertising(lambda own, node: port if node == 1 else own.redis_ports[node]) as cluster:
         wait_for(lambda: named_port(cluster) == port, "node 1 is named")
         wait_for(lambda: "has never reached its" in cluster.log(1), "a warning")
+        wait_for(lambda: "node 1: has not reached" in cluster.ctl("status", code=None).stdout,
+                 "a line of status")
         wait_for(lambda: named_port(cluster) == port, "an address that never answered stays")
         with socket.create_server(("127.0.0.1", port)) as listener:
             for hangs in True, False:
