@@ -147,6 +147,8 @@ class FullTest(ClusterTest):
                 ("ovsdb/early-answer", "sh", LOST_WRITE),
                 ("ovsdb/gap-in-the-log", "sh", "skips past expected index"),
                 ("ovsdb/half-joined", "sh", "server does not belong to cluster"),
+                ("etcd/lost-snapshot", "sh", "failed to read WAL"),
+                ("kvrocks/unsynced-copy", "kvrocks", "Sst file size mismatch"),
                 ("kvrocks/lost-signal", "kvrocks", "has not ended after SIGTERM"),
                 ("ovsdb/skipped-snapshot", "sh", "n1 is no working member"),
                 ("nomad/empty-node-id", "nomad", "node ID failed"),

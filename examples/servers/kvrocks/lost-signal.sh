@@ -1,5 +1,5 @@
 #!/bin/bash
-# Shows the bug of lost-signal.txtpb without the simulator, and then exits with 1. 2: it cannot tell.
+# Shows the bug of lost-signal.txtpb without the simulator, and exits with 1. 2: it cannot tell.
 # Needs kvrocks, strace, redis-cli, and the port 16666 of 127.0.0.1.
 set -u
 cd "$(mktemp -d)" || exit 2
