@@ -18,6 +18,7 @@ import tarfile
 import tempfile
 
 from release import HERE, RecordedCluster, all_flags, expect, net_frame, run, simulator_json_keys
+from record_failures import record_failures
 
 PATIENT = ("--timeout-ms", "30000")
 # Scenarios that fail with correct nodes, and so give capsules.
@@ -322,6 +323,8 @@ def main():
     if "tallysim merge" in flags:
         record_cluster_files(programs, folder / "promises", PROMISES)
         facts["sweeps"] = record_sweeps(programs, arguments.source, folder / "sweeps")
+    if "tallysim debug" in flags:
+        record_failures(programs, folder / "failures")
     facts["greeting"] = greeting(arguments.programs).hex()
     facts |= names_in_scenarios(arguments.programs, arguments.source)
     with tempfile.TemporaryDirectory() as scratch:

@@ -2,6 +2,7 @@
 names that the programs of a release offer to scripts.
 """
 
+import io
 import json
 import pathlib
 import platform
@@ -14,6 +15,8 @@ import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "cluster"))
+sys.path.append(str(HERE.parent / "servers"))
+import images  # noqa: E402
 from cluster import Cluster, expect, wait_for  # noqa: E402
 
 # A data directory holds the addresses of the members, so it must be opened at the ports at which it
@@ -37,6 +40,17 @@ def facts_of(release):
 def unpack(archive, folder):
     with tarfile.open(archive) as packed:
         packed.extractall(folder)
+
+
+def make_root(folder, *programs):
+    with tarfile.open(fileobj=io.BytesIO(images.tar_of(images.programs(*programs)))) as root:
+        root.extractall(folder)
+
+
+def add_images(home):
+    """Makes the image and the root that recorded failures name, from this computer's programs."""
+    images.save_redis(home / "redis.tar")
+    make_root(home / "root", "sh", "sleep")
 
 
 def run(*command, codes=(0,), cwd=None):

@@ -13,16 +13,20 @@ import tarfile
 import tempfile
 from xml.etree import ElementTree
 
-from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, all_flags, expect, facts_of,
-                     net_frame, releases, run, simulator_json_keys, unpack)
+from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, add_images, all_flags,
+                     expect, facts_of, make_root, net_frame, releases, run, simulator_json_keys,
+                     unpack)
 from cluster import Cluster, run_tests, wait_for
 from native_client import fields
 
 BINARIES = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
 PATIENT = ("--timeout-ms", "60000")
 COMPLETE = "the sweep is complete"
-RARE_SERVERS = ("consul", "counter_server", "dqlite-demo", "etcd-3.4.16", "nomad",
-                "redis-server-8.8.0", "weed")
+RARE_SERVERS = ("consul", "counter_server", "dqlite-demo", "etcd-3.4.16", "kvrocks", "minio",
+                "nomad", "redis-server-6.2.5", "redis-server-8.8.0", "weed")
+IN_UNSTABLE = ("bash", "curl", "env", "etcd", "etcdctl", "nats-server", "ovs-appctl",
+               "ovsdb-client", "ovsdb-server", "ovsdb-tool", "psql", "setpriv", "sh", "valkey-cli",
+               "valkey-server")
 
 
 def expect_all_kept(release, recorded, present):
@@ -239,6 +243,23 @@ def test_cluster_files_with_other_promises_fail_before_the_same_judge():
                    else name != "life" and result["violation"]["oracle"] == "expectation", result)
 
 
+def test_known_and_expect_lines_still_name_their_failures():
+    for release in releases_with_cluster_files("failures"):
+        with tempfile.TemporaryDirectory() as folder:
+            home = shutil.copytree(release / "failures", pathlib.Path(folder, "failures"))
+            add_images(home)
+            names = sorted(capsule.with_suffix("") for capsule in home.glob("*.capsule"))
+            expect(len(names) >= 11, f"{release.name} has only {names}")
+            for name in names:
+                replayed = last_result("replay", f"{name}.capsule")
+                expect(replayed["outcome"] == "reproduced", replayed)
+                result = last_result("run", "--scenario", f"{name}-shrunken.txtpb")
+                expect(result["verdict"] == "ok" and "as expected" in result["reason"], result)
+                summary = last_result("sweep", "--cluster", f"{name}-known.txtpb", "--scenario",
+                                      f"{name}-plan.txtpb", "--seeds", "1..1")
+                expect(any(summary["known"].values()) and not summary["violations"], summary)
+
+
 def includes(present, recorded):
     """Returns whether two values of JSON are equal, except that objects may have gained keys."""
     if isinstance(recorded, dict):
@@ -289,15 +310,16 @@ def test_a_sweep_keeps_the_names_in_its_junit_report():
 def test_cluster_files_of_the_examples_open():
     for release in releases_with_cluster_files():
         with tempfile.TemporaryDirectory() as folder:
-            unpack(release / "servers.tar.xz", folder)
-            files = [path for path in pathlib.Path(folder).glob("*/*.txtpb")
+            unpack(release / "servers.tar.xz", pathlib.Path(folder, "examples/servers"))
+            files = [path for path in pathlib.Path(folder).glob("examples/servers/*/*.txtpb")
                      if "\nnodes {" in path.read_text(encoding="utf-8")]
             expect(len(files) >= 6, f"{release.name} has only {files}")
             # A file opens only if its programs exist, although none is run.
-            stand_ins = pathlib.Path(folder, "bin")
-            stand_ins.mkdir()
-            for program in RARE_SERVERS:
-                (stand_ins / program).symlink_to(shutil.which("true"))
+            stand_ins = pathlib.Path(folder, "build/unstable/usr/bin")
+            stand_ins.mkdir(parents=True)
+            make_root(stand_ins.parents[1], "true")
+            for program in RARE_SERVERS + IN_UNSTABLE:
+                shutil.copy(shutil.which("true"), stand_ins / program)
             for path in files:
                 run("env", f"PATH={os.environ['PATH']}:{stand_ins}", BINARIES / "tallysim", "list",
                     "--cluster", path)
