@@ -6,7 +6,7 @@
 # Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
 # (docs/install.md).
 cmake_minimum_required(VERSION 3.25)
-project(tally VERSION 0.6.0 LANGUAGES CXX)
+project(tally VERSION 0.7.0 LANGUAGES CXX)
 include(GNUInstallDirs)
 
 set(CMAKE_CXX_STANDARD 20)
@@ -93,7 +93,16 @@ set(cold_paths
   lib/cli/ lib/serve lib/simulator/ net/admin/ net/server/config sim/checker/html sim/page/
   sim/plan/ sim/process/ sim/programs/ sim/replay/ sim/tally/plan/ sim/tally/server/ storage/dump
   storage/migration/ tools/tallyctl.cpp tools/tallyctl/backup tools/tallyctl/members
-  tools/tallyctl/numbers tools/tallyproxy)
+  tools/tallyctl/numbers tools/tallyproxy tools/tallysim_run)
+# One run at the node level needs no files whose paths begin like this, so tallysim_run does not
+# wait for them. If it cannot be linked, take the file with the missing function out of this list.
+set(later_paths
+  "lib/simulator/(check|coverage|debug|diverge|explain|junit|merge|play|random_plan|shrink)"
+  "lib/simulator/(simulate|sweep[.]|sweep_s|sweep_workers|testing|threads|web_server|xml)"
+  "sim/checker/(calls|cell|check_text|digraph|edn|first_value|history_reader|html|jepsen|mutex)"
+  "sim/checker/(queue|set|transaction)" sim/foreign/ sim/page/
+  "sim/replay/(default_subject|export|program_log|report|shrink|sides|sweep)"
+  "sim/workload/(call_|model_workload|resp_reply)")
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/members.cpp  # the simulator of another system links only this part of core/raft
@@ -122,6 +131,18 @@ function(tally_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" HEADERS "SOURCES;EXCEPT;LIBRARIES")
   add_library(${name} STATIC)
   tally_sources(${name} HEADERS ${arg_HEADERS} SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
+  target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} fmt::fmt)
+endfunction()
+
+# Makes a library of the simulator in the same way. Its files outside `later_paths` also form the
+# object library NAME_first, which can be built without the others.
+function(tally_library_in_two_parts name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;EXCEPT;LIBRARIES")
+  add_library(${name}_first OBJECT)
+  tally_sources(${name}_first PART first HEADERS sim SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
+  target_link_libraries(${name}_first PRIVATE tally_sim_proto fmt::fmt)
+  add_library(${name} STATIC $<TARGET_OBJECTS:${name}_first>)
+  tally_sources(${name} PART later HEADERS sim SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
   target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} fmt::fmt)
 endfunction()
 
@@ -165,7 +186,7 @@ tally_library(tally_core HEADERS core SOURCES core LIBRARIES tally_core_proto)
 # Programs that include the installed headers need C++20, too.
 target_compile_features(tally_core PUBLIC cxx_std_20)
 tally_library(tally_storage HEADERS core SOURCES storage LIBRARIES tally_core)
-tally_library(tally_sim HEADERS sim SOURCES sim EXCEPT sim/tally/server sim/process sim/programs
+tally_library_in_two_parts(tally_sim SOURCES sim EXCEPT sim/tally/server sim/process sim/programs
   LIBRARIES tally_storage tally_sim_proto)
 target_link_libraries(tally_sim PRIVATE simdjson::simdjson)
 # Some random runs begin like one of the scenarios, so all scenarios are a part of the simulator.
@@ -182,7 +203,7 @@ namespace tally::sim {\n\n\
 std::span<const std::string_view> scenario_texts() {\n\
 static constexpr std::string_view kTexts[] = {\n${scenario_texts}};\n\
 return kTexts;\n}\n\n}  // namespace tally::sim\n")
-target_sources(tally_sim PRIVATE ${GENERATED_DIR}/sim/plan/scenario_texts.cpp)
+target_sources(tally_sim_first PRIVATE ${GENERATED_DIR}/sim/plan/scenario_texts.cpp)
 # The styles and scripts of the web pages that tallysim writes are a part of the simulator, too.
 file(GLOB page_files CONFIGURE_DEPENDS sim/page/*.css sim/page/*.js sim/page/*.html)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page_files})
@@ -226,9 +247,10 @@ tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage t
 tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
 # libevent is the HTTP server of `tallysim play`.
-tally_library(tally_simulator HEADERS sim SOURCES lib/simulator
+tally_library_in_two_parts(tally_simulator SOURCES lib/simulator
   LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
 target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
+target_link_libraries(tally_simulator_first PRIVATE tally_commit CLI11::CLI11)
 foreach(library tally_tools tally_server tally_simulator)
   target_link_libraries(${library} PRIVATE $<BUILD_INTERFACE:CLI11::CLI11>)
 endforeach()
@@ -272,7 +294,13 @@ function(tally_program name)
 endfunction()
 
 tally_program(tallysim tally_simulator tally_sim_server $<TARGET_NAME_IF_EXISTS:tally_programs>)
-tally_link_hot_first(tallysim tally_sim)
+tally_link_hot_first(tallysim tally_sim_first tally_sim)
+add_executable(tallysim_run)
+tally_link_hot_first(tallysim_run tally_core tally_storage tally_sim_first)
+tally_sources(tallysim_run HEADERS sim SOURCES tools/tallysim_run.cpp)
+tally_finish_program(tallysim_run tally_sim_first tally_simulator_first tally_tools tally_sim_proto)
+set_target_properties(tallysim_run PROPERTIES
+  RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/libexec)
 tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)
 set(sources_of_tallyctl tools/tallyctl)

@@ -2,16 +2,12 @@
 # contains the tests of the code that runs in a node, and sim_tests contains the tests of the
 # simulator and of the history checker.
 #
-# ctest runs each C++ test in its own process. In sanitizer builds, it runs them in groups instead.
 # Each Python script with a name like *_test.py is a single test for ctest. All tests run at the top
-# of the source tree, and find the programs in the directory TALLY_BIN_DIR.
+# of the source tree, and find the programs in the directory TALLY_BIN_DIR. ./dev takes only this
+# list from ctest, and runs the tests with tools/dev/run_tests.py.
 include(GoogleTest)
 
 set(test_environment TALLY_BIN_DIR=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-
-# These scripts get the label "slow", and so run in `./dev check`. `./dev test` runs all the rest.
-set(slow_scripts real_cluster redis_clients strangers tls tools slow_disks
-  library old_examples subproject build check_files servers life linux boot play)
 
 # Tests with real clusters depend on real time. They run one after the other, and all other tests
 # run beside them with a lower priority.
@@ -37,30 +33,14 @@ function(tally_test_program name)
   target_compile_definitions(${name} PRIVATE TALLY_SOURCE_DIR=".")
   target_link_libraries(${name} PRIVATE
     tally_sim tally_net tally_commit CLI11::CLI11 tally_test_flags)
-  tally_link_hot_first(${name} tally_core tally_storage tally_sim)
+  tally_link_hot_first(${name} tally_core tally_storage tally_sim_first tally_sim)
   # ctest puts these words before the program.
   set_target_properties(${name} PROPERTIES CROSSCOMPILING_EMULATOR "${beside_clusters}")
-  if(TALLY_SANITIZE)
-    # In sanitizer builds, programs start slowly. If each test had its own process, starting the
-    # processes would take longer than the tests.
-    foreach(shard RANGE 7)
-      add_test(NAME ${name}_${shard} COMMAND ${name} --gtest_brief=1
-        WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-      set_tests_properties(${name}_${shard} PROPERTIES TIMEOUT 600
-        ENVIRONMENT "${test_environment};GTEST_TOTAL_SHARDS=8;GTEST_SHARD_INDEX=${shard}")
-      # `./dev check` has no time to build and run these tests with sanitizers. So it simulates
-      # clusters with sanitizers, which runs most of the same code. `./dev check --full` does both.
-      if(name STREQUAL sim_tests)
-        set_tests_properties(${name}_${shard} PROPERTIES LABELS full)
-      endif()
-    endforeach()
-  else()
-    gtest_discover_tests(${name}
-      DISCOVERY_MODE PRE_TEST
-      DISCOVERY_TIMEOUT 60
-      WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
-      PROPERTIES TIMEOUT 600 ENVIRONMENT "${test_environment}")
-  endif()
+  gtest_discover_tests(${name}
+    DISCOVERY_MODE PRE_TEST
+    DISCOVERY_TIMEOUT 60
+    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
+    PROPERTIES TIMEOUT 600 ENVIRONMENT "${test_environment}")
 endfunction()
 
 tally_test_program(tally_tests tests/core tests/storage tests/net tests/fuzz_corpus_test.cpp)
@@ -145,13 +125,5 @@ foreach(script IN LISTS scripts)
     list(PREPEND command ${beside_clusters})
   endif()
   add_test(NAME ${name} COMMAND ${command} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  set_tests_properties(${name} PROPERTIES TIMEOUT 600 ${schedule} ENVIRONMENT "${test_environment}")
-  if(name IN_LIST slow_scripts)
-    set_property(TEST ${name} APPEND PROPERTY LABELS slow)
-  endif()
-  # With sanitizers, programs are so slow that `./dev check` would take too long with all scripts.
-  # So it runs only the two that send bad data to real nodes. `./dev check --full` runs them all.
-  if(NOT name MATCHES "^(strangers|tls)$")
-    set_property(TEST ${name} APPEND PROPERTY LABELS full)
-  endif()
+  set_tests_properties(${name} PROPERTIES TIMEOUT 900 ${schedule} ENVIRONMENT "${test_environment}")
 endforeach()

@@ -119,9 +119,10 @@ class DevWithoutApt(InFolder):
     def dev(self, programs, code):
         """Runs `./dev sim` on a system that has little more than these imitated programs."""
         shutil.copy(TOP / "dev", self.home)
+        (self.home / "build/release").mkdir(parents=True)
         for name, script in programs.items():
             self.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
-        for name in ("dirname", "env", "mktemp", "rm", "sleep"):
+        for name in ("dirname", "env", "mktemp", "rm", "seq", "sleep"):
             (self.home / "bin" / name).symlink_to(shutil.which(name))
         return self.call("./dev", "sim", code=code, PATH=str(self.home / "bin"), TALLY_JOBS="2",
                          TALLY_PROGRESS_SECONDS="1")
@@ -130,10 +131,11 @@ class DevWithoutApt(InFolder):
         self.assertIn("install these programs: cmake ninja protoc\n", self.dev({"g++": ""}, 3))
 
     def test_a_build_is_announced_and_shows_progress_and_errors_in_a_pipe(self):
-        (self.home / "build/release").mkdir(parents=True)
-        ninja = "echo '[step 3 of 9] a.o'; printf 'an '; sleep 3; echo error; exit 1"
-        said = self.dev({"g++": "", "cmake": "", "protoc": "", "ninja": ninja}, 3)
+        ninja = """[ "$3" != -t ] || exec seq -f 'g++ -o a/units/%g.o -c a.cpp' 60
+            echo '[step 3 of 9] a.o'; printf 'an '; sleep 3; echo error; exit 1"""
+        said = self.dev({"g++": "sleep 1", "cmake": "", "protoc": "", "ninja": ninja}, 3)
         self.assertRegex(said, r"(?s)takes about \d+ CPU minutes.*release: step 3 of 9\n.*an error")
+        self.assertGreater(int(re.search(r"about (\d+)", said)[1]), 3, "a slow compiler counts")
         self.assertNotIn("a.o", said)
 
 

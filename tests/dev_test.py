@@ -22,6 +22,26 @@ for one in "${steps_of_ci[@]}" "${steps_of_full[@]}"; do
   eval "check_$one() { echo begins $one; [[ \\${FAILS:-} != $one ]] || (exit 3); echo ends $one; }"
 done
 """
+NO_INSTALLATION = """
+need() { echo "needs ${*:2}"; }; need_servers() { need "$@"; }; need_node_clients() { need - npm; }
+build() { :; }
+"""
+CPP_TESTS = """#include <gtest/gtest.h>
+#include <unistd.h>
+int count = 0;
+TEST(Suite, Good) { ++count; }
+TEST(Suite, SharesItsProcess) { EXPECT_EQ(count, 1); }
+TEST(Bad, Fails) { FAIL() << "a wrong sum"; }
+TEST(Bad, Crashes) { abort(); }
+TEST(Bad, Exits) { exit(0); }
+TEST(Bad, Hangs) { pause(); }
+TEST(Bad, Skips) { GTEST_SKIP(); }
+TEST(Bad, Passes) { printf("no end of line"); }
+TEST(Late, Fails) { atexit([] { _exit(23); }); }
+using Other = testing::TestWithParam<int>;
+TEST_P(Other, Bad) { FAIL(); }
+INSTANTIATE_TEST_SUITE_P(Some, Other, testing::Values(7));
+"""
 SCRIPTS = {
     "methods": """import unittest
 class Some(unittest.TestCase):
@@ -44,9 +64,9 @@ class DevTest(unittest.TestCase):
         self.home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         for folder in "tools/dev", "build/release", "tests":
             (self.home / folder).mkdir(parents=True)
-        for name in "dev", CHECKS, "tools/dev/named_test.py":
+        for name in "dev", CHECKS, "tools/dev/run_tests.py", "tools/dev/suite.py":
             shutil.copy(TOP / name, self.home / name)
-        self.append(CHECKS, "need() { :; }; need_suite() { :; }; build() { :; }\n")
+        self.append(CHECKS, NO_INSTALLATION)
 
     def append(self, name, text):
         with open(self.home / name, "a", encoding="utf-8") as file:
@@ -61,50 +81,72 @@ class DevTest(unittest.TestCase):
 
 
 class Tiers(DevTest):
-    @unittest.skipIf("TALLY_SANITIZE" in os.environ, "only release builds have tiers")
-    def test_the_quick_and_the_slow_tests_are_all_tests(self):
+    def setUp(self):
+        super().setUp()
         self.append("build/release/CTestTestfile.cmake", f'subdirs("{BUILD}")')
-        self.append(CHECKS, 'ctest() { command ctest --show-only "$@"; }\n')
-        said = [self.dev(*words.split()) for words in ("test", "check tests", "test --all")]
-        quick, slow, every = (re.findall(r"Test +#\d+: (\S+)", text) for text in said)
-        self.assertTrue(quick and slow)
-        self.assertEqual(sorted(quick + slow), sorted(every))
-        expected = [path.name.removesuffix("_test.py") for path in TOP.glob("tests/**/*_test.py")]
-        for program in "tally_tests", "sim_tests":
-            listed = subprocess.check_output([BUILD / "bin" / program, "--gtest_list_tests"],
-                                             cwd=TOP, text=True)
-            expected += re.findall(r"(?m)^  \S", listed)
-        self.assertEqual(len(every), len(expected))
-        self.assertRegex(said[0].splitlines()[-1], r"^left to ./dev check: the scripts .*library")
+        runner = self.home / "tools/dev/run_tests.py"
+        only_names = "def run(tests, *_): [print('runs', one.name) for one in tests]\n"
+        runner.write_text(runner.read_text().replace("if __name__", only_names + "if __name__"))
+
+    def test_the_two_commands_run_all_tests(self):
+        quick, rest, every = (re.findall(r"(?m)^runs (.*)", self.dev(*words.split()))
+                              for words in ("test", "check tests", "test --all"))
+        scripts = [path.name.removesuffix("_test.py") for path in TOP.glob("tests/**/*_test.py")]
+        cpp = [name for name in quick + rest if name[0].isupper()]
+        self.assertCountEqual([name for name in rest if name not in cpp], scripts)
+        self.assertCountEqual(cpp + scripts, every)
+        listed = "".join(subprocess.check_output([BUILD / "bin" / program, "--gtest_list_tests"],
+                                                 cwd=TOP, text=True)
+                         for program in ("tally_tests", "sim_tests"))
+        self.assertEqual(len(cpp), len(re.findall(r"(?m)^  \S", listed)))
+        self.assertEqual({name.partition(".")[0] for name in quick if name not in cpp},
+                         {"server_scenarios", "real_cluster", "releases", "servers"})
+
+    def test_only_the_other_scripts_install_a_browser_and_npm(self):
+        for words, count in ("test", 0), ("test Wal", 0), ("test play", 2), ("check tests", 2):
+            needs = re.findall(r"(?m)^needs.* (chromium|npm)\b", self.dev(*words.split()))
+            self.assertEqual(len(needs), count, words)
 
 
 class Names(DevTest):
+    @classmethod
+    def setUpClass(cls):
+        cls.program = cls.enterClassContext(tempfile.TemporaryDirectory()) + "/some_tests"
+        subprocess.run(["g++", "-x", "c++", "-", "-lgtest_main", "-lgtest", "-o", cls.program],
+                       input=CPP_TESTS, text=True, check=True)
+
     def setUp(self):
         super().setUp()
-        tests = {"Suite.Good": "true", "Suite.GoodToo": "true", "Some/Other.Bad/0": "false"}
+        cases = [*map(".".join, re.findall(r"TEST\((\w+), (\w+)", CPP_TESTS)), "Some/Other.Bad/0",
+                 "Stale.IsGone"]
+        tests = {case: f"{self.program} --gtest_filter={case}" for case in cases}
         for name, text in SCRIPTS.items():
             self.append(f"tests/{name}_test.py", text)
             tests[name] = f'"{sys.executable}" -B "{self.home}/tests/{name}_test.py"'
         for name, command in tests.items():
             self.append("build/release/CTestTestfile.cmake", f"""add_test({name} {command})
-                set_tests_properties({name} PROPERTIES ENVIRONMENT A=1 WORKING_DIRECTORY /)\n""")
+                set_tests_properties({name} PROPERTIES WORKING_DIRECTORY {self.home}
+                                     TIMEOUT {3 if name == "Bad.Hangs" else 100})\n""")
+
+    def logged(self, pattern):
+        return sorted(re.findall(pattern, (self.home / "build/release/tests.log").read_text()))
 
     def test_tests_suites_and_scripts_are_found(self):
         for name, code, wanted in (
-                ("Suite.Good", 0, ["Suite.Good"]), ("Suite", 0, ["Suite.Good", "Suite.GoodToo"]),
+                ("Suite.Good", 0, ["Suite.Good"]),
+                ("Suite", 0, ["Suite.Good", "Suite.SharesItsProcess"]),
                 ("Other.Bad", 1, ["Some/Other.Bad/0"]), ("methods", 1, ["methods"]),
                 ("functions_test.py", 0, ["functions"]),
                 ("./tests/functions_test.py", 0, ["functions"])):
-            self.assertEqual(re.findall(r"Start +\d+: (\S+)", self.dev("test", name, code=code)),
-                             wanted)
+            self.dev("test", name, code=code)
+            self.assertEqual(self.logged(r"---- \w+: (\S+)"), wanted)
 
     def test_functions_of_scripts_run_alone(self):
-        for name, wanted in (("test_good", ["methods.good", "functions.good"]),
+        for name, wanted in (("test_good", ["functions.good", "methods.good"]),
                              ("methods.test_good", ["methods.good"]),
                              ("test_other", ["functions.other"])):
-            said = self.dev("test", name)
-            self.assertEqual(re.findall(r"ran (\S+)", said), wanted)
-            self.assertIn(f"{len(wanted)} passed, 0 failed", said)
+            self.assertIn(f"{len(wanted)} passed, 0 failed", self.dev("test", name))
+            self.assertEqual(self.logged(r"ran (\S+)"), wanted)
         self.assertIn("0 passed, 1 failed", self.dev("test", "test_bad", code=1))
 
     def test_unknown_names_and_flags_are_refused(self):
@@ -112,8 +154,15 @@ class Names(DevTest):
         for words in ["--al"], [""], ["Suite", "methods"]:
             self.assertIn("one name, or --all", self.dev("test", *words, code=2))
 
-    def test_a_failed_test_fails_the_run(self):
-        self.assertIn("2 tests failed out of 5", self.dev("test", code=1))
+    def test_every_failure_is_printed_and_hides_no_later_test(self):
+        said = self.dev("test", "--all", code=1, TALLY_PROGRESS_SECONDS="1")
+        self.assertCountEqual(re.findall(r"(?m)^FAILED (.*)", said), [
+            "Bad.Fails", "Bad.Crashes", "Bad.Exits", "Bad.Hangs", "Late.Fails", "Some/Other.Bad/0",
+            "Stale.IsGone", "methods"])
+        for words in "a wrong sum", "Aborted", "time limit", "exit code 23", "of 13 tests after":
+            self.assertIn(words, said)
+        self.assertNotIn("Suite.Good", said)
+        self.assertEqual(said.splitlines()[-1], "4 passed, 8 failed, 1 skipped")
 
 
 class Steps(DevTest):
@@ -129,7 +178,7 @@ class Steps(DevTest):
 
     def test_each_step_is_in_a_list_and_in_the_manual(self):
         usual, full = self.steps(), self.steps("--full")
-        self.assertIn("tests", usual)
+        self.assertLessEqual({"tests", "bugs"}, set(usual))
         self.assertEqual(full[:len(usual)], usual)
         self.assertCountEqual(full, re.findall(r"(?m)^check_(\w+)\(", (TOP / CHECKS).read_text()))
         manual = (TOP / "docs/testing.md").read_text("utf-8")

@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <cstdio>
 #include <string_view>
+#include <system_error>
 
 #include "core/text.h"
 #include "sim/plan/declared.h"
@@ -280,6 +282,24 @@ std::string changed_inputs_text(const std::vector<std::string>& changes) {
     text += "input: " + changes[i] + "\n";
   if (changes.size() <= kShownMax) return text;
   return text + fmt::format("input: and {} more\n", changes.size() - kShownMax);
+}
+
+int flush_after(const std::function<int()>& command) {
+  int code = kExitEnvironment;
+  bool written = true;
+  try {
+    code = command();
+    // fmt::print throws this exception if it cannot write to stdout, for example because stdout is
+    // closed or the disk is full.
+  } catch (const std::system_error&) {
+    written = false;
+  }
+  // Exit with an error if writing to stdout has failed, because the user then has not seen the
+  // result of the simulation.
+  if (written && std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
+  std::fputs((program_name() + ": cannot write to stdout, so the result is lost\n").c_str(),
+             stderr);
+  return kExitEnvironment;
 }
 
 }  // namespace tally::tools

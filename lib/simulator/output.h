@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -78,5 +79,8 @@ std::string printable_lines(std::string_view text);
 // These return a line for each of RunResult::remarks, and for the first few of changed_inputs().
 std::string remarks_text(const std::map<std::string, uint64_t>& remarks);
 std::string changed_inputs_text(const std::vector<std::string>& changes);
+
+// Returns the exit code of `command`, or that of a failure if stdout could not be written.
+int flush_after(const std::function<int()>& command);
 
 }  // namespace tally::tools

@@ -19,6 +19,7 @@
 #include "lib/simulator/crash_reports.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/output.h"
+#include "lib/simulator/seeds.h"
 #include "lib/simulator/supervisor.h"
 #include "sim/replay/capsule.h"
 #include "tally_commit.h"
@@ -195,9 +196,16 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
     if (!printer->error().empty()) return usage_error(printer->error());
     spec.trace = [printer](const sim::TraceLine& line) { printer->print(line); };
   }
-  spec.trail = options.trail ? stdout : nullptr;
-  spec.trail_first = options.trail_first;
-  spec.trail_last = options.trail_last;
+  if (!options.trail.empty()) {
+    SeedRange events;
+    if (!parse_seeds(options.trail, events).empty()) {
+      return usage_error(
+          fmt::format("--trail {}: give a range of events, as in 1..64", options.trail));
+    }
+    spec.trail = stdout;
+    spec.trail_first = events.first;
+    spec.trail_last = events.last;
+  }
   if (!options.emit_plan.empty() && !write_plan(options.emit_plan, spec, loaded.scenario)) {
     return kExitEnvironment;
   }

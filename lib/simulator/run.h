@@ -23,13 +23,9 @@ struct RunOptions {
   TraceFilter trace_filter;  // which lines of the trace to print; any filter turns the trace on
   std::string history;       // if not empty, write the history of client operations to this file
   std::string emit_plan;     // if not empty, write a scenario with all random choices to this file
-  // If true, the run regularly prints a hash of everything that has happened so far. Comparing
-  // these hashes shows where two runs begin to differ.
-  bool trail = false;
-  // The first and last event number from --trail FIRST..LAST. After each event in this range, the
-  // simulator prints a hash of everything that has happened so far.
-  uint64_t trail_first = 0;
-  uint64_t trail_last = 0;
+  // If not empty, the run regularly prints a hash of everything that has happened so far, and also
+  // after each event in this range FIRST..LAST. These hashes show where two runs begin to differ.
+  std::string trail;
   bool prints_parameters = false;  // JSON always contains them
   bool traces_calls = false;
   std::string files;  // if not empty, save the files of the nodes in this directory

@@ -7,11 +7,9 @@
 #include <chrono>
 #include <cstdio>
 #include <functional>
-#include <limits>
 #include <map>
 #include <optional>
 #include <string>
-#include <system_error>
 #include <thread>
 #include <vector>
 
@@ -22,6 +20,7 @@
 #include "lib/simulator/debug.h"
 #include "lib/simulator/diverge.h"
 #include "lib/simulator/explain.h"
+#include "lib/simulator/flags.h"
 #include "lib/simulator/junit.h"
 #include "lib/simulator/load.h"
 #include "lib/simulator/merge.h"
@@ -38,7 +37,6 @@ namespace tally::tools {
 namespace {
 
 constexpr const char* kSeedHelp = "Use this seed, instead of a file";
-constexpr const char* kScenarioHelp = "A scenario: a file, or a name that 'list' prints";
 
 // Parses the value of a flag such as --for. Returns an empty string on success, and otherwise an
 // error message.
@@ -50,145 +48,13 @@ std::string parse_duration(const char* flag, const std::string& text, uint64_t& 
   return {};
 }
 
-// Rejects an empty scenario or file name, which usually comes from an unset variable in a shell
-// script. If it were accepted, the simulator would silently run with random parameters instead of
-// the intended scenario.
-const CLI::Validator non_empty_name(
-    [](std::string& text) -> std::string {
-      return text.empty()
-                 ? "the name is empty; give a name, or leave the argument out for a random run"
-                 : "";
-    },
-    "");
-
-// Checks that a seed on the command line is a plain decimal number. The argument parser, CLI11, is
-// too tolerant by itself: it would read 010 as 8, and 1e3 as 1.
-const CLI::Validator is_seed(
-    [](std::string& text) -> std::string {
-      uint64_t seed = 0;
-      const bool is_padded = text.size() > 1 && text[0] == '0';
-      if (parse_seed(text, seed) && !is_padded) return {};
-      return fmt::format("'{}': a seed is a decimal number from 0 to {}", text, kSeedMax);
-    },
-    "");
-
-// Returns a check that accepts the same values as `check`, but prints `advice` instead of CLI11's
-// error message, and adds nothing to --help.
-CLI::Validator with_advice(const CLI::Validator& check, const std::string& advice) {
-  return CLI::Validator(
-      [check, advice](std::string& text) -> std::string {
-        return check(text).empty() ? "" : fmt::format("'{}': {}", text, advice);
-      },
-      "");
-}
-
-CLI::Validator is_one_of(const std::vector<std::string>& words) {
-  return with_advice(CLI::IsMember(words),
-                     fmt::format("give one of these: {}", fmt::join(words, ", ")));
-}
-
-// Hands CLI11 a number in the only form that it reads as people mean it: it would take 010 for 8.
-// `name` tells the unit (see plain_number()).
-CLI::Validator as_plain_number(const std::string& name = "") {
-  return CLI::Validator(
-      [name](std::string& text) {
-        const CleanText number = plain_number(name, text);
-        if (number.ok()) text = number.text;
-        return number.error;
-      },
-      "");
-}
-
-CLI::Validator is_time_ms() {
-  return with_advice(
-      as_plain_number("ms") & CLI::Range(int64_t{0}, std::numeric_limits<int64_t>::max()),
-      "give a time in milliseconds, 0 or more, as a whole number");
-}
-
-CLI::Validator is_node() {
-  return CLI::Validator(
-      [](std::string& name) {
-        const std::string number = name.substr(name.starts_with('n') ? 1 : 0);
-        if (number.empty() || number[0] == '0' ||
-            number.find_first_not_of("0123456789") != std::string::npos) {
-          return fmt::format("'{}' is not a node. Write for example n2 or 2", name);
-        }
-        name = number;
-        return std::string();
-      },
-      "");
-}
-
-// Adds the option --seed, which several subcommands have.
-CLI::Option* add_seed(CLI::App& command, uint64_t& seed, const std::string& help) {
-  return command.add_option("--seed", seed, help)->type_name("SEED")->check(is_seed);
-}
-// Adds the option --scenario, which several subcommands have.
-CLI::Option* add_scenario(CLI::App& command, std::string& scenario, const std::string& help) {
-  const std::string like =
-      ". With like:NAME, each seed runs a variation of the scenario NAME with extra random faults. "
-      "With like:all, each seed runs a variation of one of Tally's scenarios";
-  return command.add_option("--scenario", scenario, help + like)
-      ->type_name("NAME|FILE")
-      ->check(non_empty_name);
-}
-// Adds the options --set and --level, which several subcommands have. Returns the first.
-CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
-  command
-      .add_option_function<std::string>(
-          "--level",
-          [&assignments](const std::string& level) { assignments.push_back("level=" + level); },
-          "What to simulate: whole servers with their sockets, or only their nodes, which is "
-          "faster [default: the scenario's level, or else the seed decides]")
-      ->type_name("server|node")
-      ->check(is_one_of({"server", "node"}));
-  return command
-      .add_option_function<std::vector<std::string>>(
-          "--set",
-          [&assignments](const std::vector<std::string>& all) {
-            assignments.insert(assignments.end(), all.begin(), all.end());
-          },
-          "Set a parameter, for example network.loss_ppm=1000. 'run --parameters' "
-          "lists them all. Can be given several times")
-      ->type_name("path=value")
-      ->allow_extra_args(false);
-}
-
-void add_cluster(CLI::App& command, std::string& path) {
-  command
-      .add_option("--cluster", path,
-                  "Simulate the unchanged programs that this file describes. Capsules and shrunken "
-                  "scenarios remember it")
-      ->type_name("FILE")
-      ->check(with_advice(non_empty_name, "give the path of a cluster file"));
-}
-
-void add_files(CLI::App& command, RunOptions& options) {
-  command
-      .add_option("--cores", options.cores,
-                  "With a cluster file: write core files into this new directory, at each crash "
-                  "and at the violation")
-      ->type_name("DIR")
-      ->check(with_advice(non_empty_name, "give a directory"));
-  command
-      .add_option(
-          "--files", options.files,
-          "With a cluster file: save the nodes' files in this new directory when the run ends")
-      ->type_name("DIR")
-      ->check(with_advice(non_empty_name, "give a directory"));
-}
-
 void add_junit(CLI::App& command, std::string& path) {
   command
       .add_option(
           "--junit", path,
           "Write a report in JUnit's XML, with a case for each assertion and each kind of failure")
       ->type_name("FILE")
-      ->check(with_advice(non_empty_name, "give the path of a file"));
-}
-
-void add_json(CLI::App& command, bool& json) {
-  command.add_flag("--json", json, "Print JSON, one object per line");
+      ->check(with_advice(non_empty_name(), "give the path of a file"));
 }
 
 void add_jobs(CLI::App& command, unsigned& jobs, const char* help) {
@@ -283,46 +149,6 @@ int list_command(const SubjectChoice& choice, bool json) {
   return kExitOk;
 }
 
-void add_run_flags(CLI::App& command, RunOptions& options) {
-  add_set(command, options.assignments);
-  command.add_flag("--parameters", options.prints_parameters, "Print all parameters of the run");
-  command
-      .add_option("--trace", options.trace, "With 'text': print everything that happens in the run")
-      ->type_name("text|off")
-      ->check(is_one_of({"text", "off"}))
-      ->capture_default_str();
-  command
-      .add_option("--from", options.trace_filter.from_ms,
-                  "Print what happens from this simulated time onwards, in milliseconds")
-      ->type_name("MS")
-      ->transform(is_time_ms());
-  command
-      .add_option("--to", options.trace_filter.to_ms,
-                  "Print what happens until this simulated time, in milliseconds")
-      ->type_name("MS")
-      ->transform(is_time_ms());
-  command
-      .add_option("--node", options.trace_filter.nodes,
-                  "Print what happens at this node, and the faults. Can be given several times")
-      ->type_name("N")
-      ->transform(is_node())
-      ->allow_extra_args(false);
-  command
-      .add_option(
-          "--grep", options.trace_filter.pattern,
-          "Print the trace lines that match this regular expression (same syntax as 'grep -E')")
-      ->type_name("PATTERN");
-  command
-      .add_option("--history", options.history,
-                  "Write the clients' requests and the answers they got to this file")
-      ->type_name("FILE");
-  command
-      .add_option("--emit-plan", options.emit_plan,
-                  "Write the complete plan of the run to this file, as a scenario")
-      ->type_name("FILE");
-  add_json(command, options.json);
-}
-
 // Returns the command-line flags that reproduce this simulation, such as {"--seed=4"}.
 std::vector<std::string> run_arguments(const RunOptions& run, const SubjectChoice& choice) {
   std::vector<std::string> arguments;
@@ -339,9 +165,7 @@ class CommandLine {
   explicit CommandLine(const Program& program) : program_(program) {
     app_.set_version_flag("--version", version_text(program_name()));
     app_.require_subcommand(1);
-    app_.footer(fmt::format("Start with '{0} run --seed 4', or with '{0} sweep --seeds 1..1000'.",
-                            program_name()));
-    add_run();
+    actions_[&add_run_command(app_, choice_, run_)] = [this] { return run_command(choice_, run_); };
     add_sweep();
     add_merge();
     add_replay();
@@ -370,47 +194,8 @@ class CommandLine {
     return *command;
   }
 
-  void add_seed_of_run(CLI::App& command, const std::string& help) {
-    add_seed(command, run_.seed, help)->each([this](const std::string&) {
-      run_.seed_given = true;
-    });
-  }
-
-  // These come last in the help of each subcommand that simulates.
   void add_subject_flags(CLI::App& command, bool has_files = false, bool has_calls = false) {
-    CLI::Option* level = command.get_option_no_throw("--level");
-    if (level != nullptr && !has_levels(program_.subject)) level->group("");
-    if (program_.open_cluster == nullptr) return;
-    add_cluster(command, choice_.cluster_file);
-    if (has_files) add_files(command, run_);
-    if (!has_calls) return;
-    command.add_flag("--calls", run_.traces_calls,
-                     "With a cluster file: print the trace, with all system calls");
-  }
-
-  void add_run() {
-    CLI::App& command =
-        add("run", "Simulate a cluster once, and check that it behaved correctly", [this] {
-          SeedRange events;
-          run_.trail = !argument_.empty();
-          if (run_.trail && !parse_seeds(argument_, events).empty())
-            return usage_error(
-                fmt::format("--trail {}: give a range of events, as in 1..64", argument_));
-          run_.trail_first = events.first;
-          run_.trail_last = events.last;
-          return run_command(choice_, run_);
-        });
-    add_seed_of_run(
-        command,
-        "The number that determines everything in the run [default: the scenario's seed, or 1]");
-    add_scenario(command, run_.scenario, kScenarioHelp);
-    command
-        .add_option("--trail", argument_,
-                    "Print the digest (a hash of the run so far) at regular intervals, and after "
-                    "each event from number A to B")
-        ->type_name("A..B");
-    add_run_flags(command, run_);
-    add_subject_flags(command, /*has_files=*/true, /*has_calls=*/true);
+    tools::add_subject_flags(command, choice_, run_, has_files, has_calls);
   }
 
   void add_sweep() {
@@ -501,7 +286,7 @@ class CommandLine {
         .add_option("capsule", shrink_.source,
                     "A file that a sweep has written, or a failing scenario")
         ->type_name("CAPSULE");
-    add_seed_of_run(command, kSeedHelp);
+    add_seed(command, run_, kSeedHelp);
     add_scenario(command, run_.scenario, "The scenario to run with --seed");
     add_set(command, run_.assignments);
     command.add_option("--out", shrink_.out, "The scenario file to write")
@@ -526,7 +311,7 @@ class CommandLine {
     });
     command.add_option("capsule", run_.scenario, "A file that a sweep has written, or a scenario")
         ->type_name("CAPSULE");
-    add_seed_of_run(command, kSeedHelp);
+    add_seed(command, run_, kSeedHelp);
     add_set(command, run_.assignments);
     command.add_flag("--all", explains_all_,
                      "Do not fold repeated or less important lines. For the whole trace, use 'run "
@@ -543,7 +328,7 @@ class CommandLine {
                     "A file that a sweep has written, a scenario, or a seed")
         ->required()
         ->type_name("CAPSULE|SEED")
-        ->check(with_advice(non_empty_name, "give a capsule or a scenario"));
+        ->check(with_advice(non_empty_name(), "give a capsule or a scenario"));
     command
         .add_option("gdb", debug_.gdb_arguments,
                     "After --: arguments for gdb, such as -batch -ex bt")
@@ -579,8 +364,8 @@ class CommandLine {
     auto* capsule =
         command.add_option("capsule", run_.scenario, "A file that 'sweep' or 'shrink' has written")
             ->type_name("CAPSULE")
-            ->check(non_empty_name);
-    add_seed_of_run(command, kSeedHelp);
+            ->check(non_empty_name());
+    add_seed(command, run_, kSeedHelp);
     auto* scenario = add_scenario(command, run_.scenario, kScenarioHelp);
     scenario->excludes(capsule);
     auto* set = add_set(command, run_.assignments);
@@ -599,7 +384,7 @@ class CommandLine {
             "Report on a whole sweep. Give the directory that 'sweep --out' has written, or a "
             "file with the output of 'sweep --json'")
         ->type_name("DIR|FILE")
-        ->check(non_empty_name)
+        ->check(non_empty_name())
         ->excludes(capsule)
         ->excludes("--seed")
         ->excludes(scenario)
@@ -621,7 +406,7 @@ class CommandLine {
                                      "A seed, or a file that 'sweep' or 'shrink' has "
                                      "written [default: a guided tour]")
                          ->type_name("SEED|CAPSULE")
-                         ->check(non_empty_name);
+                         ->check(non_empty_name());
     add_scenario(command, run_.scenario, kScenarioHelp)->excludes(play_run);
     add_set(command, run_.assignments);
     command.add_option("--port", port_, "The local port to listen on [default: any free port]")
@@ -647,7 +432,7 @@ class CommandLine {
     command.add_option("b", diverge_.b, "The program or file to compare it with")
         ->required()
         ->type_name("B");
-    add_seed_of_run(command, "The seed that both programs run");
+    add_seed(command, run_, "The seed that both programs run");
     add_scenario(command, run_.scenario, "The scenario that both programs run");
     add_set(command, run_.assignments);
     add_subject_flags(command);
@@ -702,21 +487,7 @@ class CommandLine {
 }  // namespace
 
 int run_and_flush(int argc, char** argv, const Program& program) {
-  int code = kExitEnvironment;
-  bool written = true;
-  try {
-    code = CommandLine(program).run(argc, argv);
-    // fmt::print throws this exception if it cannot write to stdout, for example because stdout is
-    // closed or the disk is full.
-  } catch (const std::system_error&) {
-    written = false;
-  }
-  // Exit with an error if writing to stdout has failed, because the user then has not seen the
-  // result of the simulation.
-  if (written && std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
-  std::fputs((program_name() + ": cannot write to stdout, so the result is lost\n").c_str(),
-             stderr);
-  return kExitEnvironment;
+  return flush_after([&] { return CommandLine(program).run(argc, argv); });
 }
 
 }  // namespace tally::tools

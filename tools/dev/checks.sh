@@ -4,10 +4,10 @@
 
 # The function check_NAME is the step NAME. Each installs and builds what it needs, so that it can
 # run alone. CI runs the first list, and --full both.
-steps_of_ci=(format lint tests asan digests seeds chaos)
+steps_of_ci=(format lint tests asan digests bugs seeds chaos)
 steps_of_full=(
   asan_full update debian13 archive frameworks alerts packages clang tsan oracle mutants seeds_full
-  slurm libraft servers fuzz bugs bugs_full chaos_full bench
+  slurm libraft servers fuzz bugs_full chaos_full bench
 )
 
 # Runs a command in a subshell, and prints its time. If it fails, says ADVICE and exits as it did.
@@ -28,45 +28,51 @@ timed() {  # NAME ADVICE COMMAND...
 
 # ---- ./dev test ---------------------------------------------------------------------------------
 
+# What `./dev test` runs. All other scripts, and so all new ones, are in the step `tests`.
+quick_tests=(
+  tally_tests sim_tests server_scenarios.test_each_passes
+  real_cluster.test_counters_survive_a_leader_crash_and_restarts
+  releases.test_backups_are_restored_whole
+  servers.test_a_lost_write_of_redis_is_found_shrunk_and_explained
+)
+# So are these C++ tests, which fuzz, or simulate thousands of clusters.
+long_tests=(RecoveryFuzz.Mutations EveryDiskCall)
+# With sanitizers, only these are quick enough for every change. The scripts send bad data to real
+# nodes. The step `seeds` runs most of the code that sim_tests would.
+asan_tests=(tally_tests strangers tls)
+
+run_tests() {  # PRESET [NAME...] [--without NAME...]
+  python3 -B tools/dev/run_tests.py "build/$1" "$jobs" "${@:2}"
+}
+
 need_suite() {
+  need "run all test scripts" "${packages_scripts[@]}" "${packages_browser[@]}"
   need_node_clients
-  need "test web pages" "${packages_browser[@]}"
   need_servers "compare with other servers, and simulate them" "${packages_servers[@]}"
 }
 
-run_suite() {  # PRESET [CTEST_ARGUMENT...]
-  local report=(--output-on-failure --no-label-summary)
+run_suite() {  # like run_tests, for any scripts
   need_suite
-  [[ -t 1 ]] && report+=(--progress)
-  # One more job is for the scripts with real clusters, which take turns and mostly wait.
-  ctest --test-dir "build/$1" -j $((jobs + 1)) --no-tests=error "${report[@]}" "${@:2}" \
-    </dev/null && return
-  # ctest ends with only the names of the scripts. Their messages are a thousand lines further up.
-  grep -aE -A2 '^(FAILED test_|FAIL: |ERROR: |[A-Za-z.]*(Error|Expired|Failure): )|: Failure$' \
-    "build/$1/Testing/Temporary/LastTest.log" | cut -c1-500 | tail -n 30 >&2 || true
-  fail 1 "tests have failed; their output is in build/$1/Testing/Temporary/LastTest.log"
-}
-
-run_named() {  # NAME
-  need_suite
-  python3 -B tools/dev/named_test.py build/release "$jobs" "$1"
+  run_tests "$@"
 }
 
 verb_test() {
-  local again="\`./dev test NAME\` repeats a test" slow
   [[ $# -le 1 && ${1-quick} =~ ^(--all$|[^-]) ]] || fail 2 "test takes one name, or --all"
   need "build and test" "${packages_build[@]}" "${packages_test[@]}"
+  # The names of C++ tests begin with a capital.
+  if [[ $# == 0 || $1 == [[:upper:]]* || " ${quick_tests[*]} " == *" $1 "* ]]; then
+    need_servers "simulate an unchanged server" redis-server
+    timed build '' build release tally_tests sim_tests tallysim tallyd tallyctl
+    if (($# == 0)); then
+      step "running the quick tests; \`./dev check\` runs all others"
+      set -- "${quick_tests[@]}" --without "${long_tests[@]}"
+    fi
+    run_tests release "$@"
+    return
+  fi
   timed build '' build release
-  case ${1:-} in
-    '')
-      slow=$(ctest --test-dir build/release --show-only --label-regex slow |
-        sed -n 's/^ *Test *#[0-9]*: //p' | paste -sd ' ')
-      timed "the quick tier" "$again" run_suite release --label-exclude slow
-      echo "left to ./dev check: the scripts $slow; and its other steps"
-      ;;
-    --all) timed "the whole suite" "$again" run_suite release ;;
-    *) timed "$1" '' run_named "$1" ;;
-  esac
+  [[ $1 != --all ]] || shift
+  run_suite release "$@"
 }
 
 # ---- ./dev check --------------------------------------------------------------------------------
@@ -128,13 +134,12 @@ lint_workflow() {
 
 check_tests() {
   build release
-  run_suite release --label-regex slow
+  run_suite release scripts "${long_tests[@]}"
 }
 
 check_asan() {
   build asan tally_tests tallyd tallyctl tallyproxy tallysim
-  # With sanitizers, the other tests would take too long for every change.
-  run_suite asan --label-exclude full
+  run_suite asan "${asan_tests[@]}"
 }
 
 # gcc, and clang with sanitizers, must give equal runs.
@@ -167,7 +172,7 @@ check_chaos() { verb_chaos --rounds 1; }
 
 check_asan_full() {
   build asan
-  run_suite asan --label-regex full
+  run_suite asan --without "${asan_tests[@]}"
 }
 
 # Updates a cluster from earlier releases. TALLY_OLD_BIN_DIR can name the ready-built programs of
@@ -179,7 +184,7 @@ check_update() {
   if [[ -n ${TALLY_OLD_BIN_DIR:-} ]]; then
     programs=("$TALLY_OLD_BIN_DIR")
   else
-    for commit in 1d7198a1 75526544 79de9c4f b0e2216e; do
+    for commit in 1d7198a1 75526544 79de9c4f b0e2216e a741d6eb; do
       build_commit "$commit" "release-$commit" tallyd tallyctl
       programs+=("build/release-$commit/tree/build/release/bin")
     done
@@ -202,7 +207,7 @@ check_debian13() {
   build release tallysim
   quietly "making a Debian 13 in build/debian13" as_root tools/dev/debian13.sh prepare \
     "${packages_build[@]}" "${packages_test[@]}" "${packages_browser[@]}" nodejs \
-    "${packages_servers[@]}"
+    "${packages_scripts[@]}" "${packages_servers[@]}"
   step "./dev sim in Debian 13"
   "${inside[@]}" ./dev sim --seed 1 --trace off
   step "digests of seeds 1..200 from this system and from Debian 13"
@@ -233,7 +238,8 @@ check_archive() {
 }
 
 check_frameworks() {
-  need_servers "test with frameworks" "${packages_test[@]}" "${packages_frameworks[@]}"
+  need_servers "test with frameworks" "${packages_test[@]}" "${packages_scripts[@]}" \
+    "${packages_frameworks[@]}"
   need_node_clients
   build release tallyd tallyctl tallyproxy
   TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/cluster/redis_frameworks.py
@@ -245,7 +251,7 @@ check_alerts() {
 }
 
 check_packages() {
-  need "check the packages" systemd lintian
+  need "check the packages" systemd lintian "${packages_scripts[@]}"
   build release
   TALLY_LINTIAN=1 TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/package_test.py
   python3 -B tests/subproject_test.py --build
@@ -289,7 +295,8 @@ check_libraft() { verb_foreign; }
 
 check_servers() {
   need_servers "simulate more servers" "${packages_test[@]}" "${packages_servers[@]}" \
-    "${packages_zookeeper[@]}" "${packages_postgresql[@]}" "${packages_dqlite[@]}"
+    "${packages_zookeeper[@]}" "${packages_postgresql[@]}" "${packages_dqlite[@]}" \
+    "${packages_scripts[@]}"
   if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
   need_unstable
   build release tallysim tallyd tallyctl tallyd_racy

@@ -109,9 +109,10 @@ endfunction()
 
 # tally_sources(TARGET [HEADERS NAME] SOURCES PATH... [EXCEPT PATH...]) adds source files to TARGET.
 # Each PATH starts at the top of the tree, and is a file, or a folder with all that is below it.
-# NAME is that of a tally_precompile().
+# NAME is that of a tally_precompile(). With PART first or PART later, it adds only the files that
+# `later_paths` does not name, or only those that it names.
 function(tally_sources target)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" HEADERS "SOURCES;EXCEPT")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "HEADERS;PART" "SOURCES;EXCEPT")
   set(files "")
   foreach(path IN LISTS arg_SOURCES)
     if(NOT path MATCHES "\\.cpp$")
@@ -123,6 +124,12 @@ function(tally_sources target)
   foreach(path IN LISTS arg_EXCEPT)
     list(FILTER files EXCLUDE REGEX "^${path}(/|$)")
   endforeach()
+  list(JOIN later_paths "|" pattern)
+  if(arg_PART STREQUAL "first")
+    list(FILTER files EXCLUDE REGEX "^(${pattern})")
+  elseif(arg_PART STREQUAL "later")
+    list(FILTER files INCLUDE REGEX "^(${pattern})")
+  endif()
 
   list(JOIN cold_paths "|" pattern)
   set(cold ${files})
