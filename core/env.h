@@ -100,6 +100,9 @@ class Disk {
   virtual std::vector<std::string> list() = 0;
   // Returns the size of a file in bytes, or nullopt if there is no such file.
   virtual std::optional<uint64_t> size(std::string_view file) = 0;
+  // Says why list(), size() or free_bytes() has failed, or is empty if none has. After a failure, a
+  // file that seems to be missing may exist. So the error stays, and the disk changes nothing more.
+  virtual std::string lookup_error() const { return {}; }
   // Reads up to `length` bytes at `offset`. Afterwards, `out` contains exactly the bytes that were
   // read.
   virtual DiskStatus read(std::string_view file, uint64_t offset, size_t length,

@@ -68,6 +68,14 @@ std::optional<uint64_t> segment_number(std::string_view name) {
   return number && *number > 0 && *number <= kSegmentNumberMax ? number : std::nullopt;
 }
 
+std::string bookmark_name(uint64_t batch) { return name_with_number("bookmark-", batch); }
+
+uint64_t bookmarked_batch(std::string_view name) {
+  constexpr uint64_t kBatchMax = uint64_t{1} << 63;  // so that counting on cannot overflow
+  const uint64_t batch = number_in_name(name, "bookmark-").value_or(0);
+  return batch <= kBatchMax ? batch : 0;
+}
+
 void append_segment_record(const SegmentHeader& header, std::string& out) {
   SegmentWords words;
   words.push(kLogFormatVersion);

@@ -98,6 +98,13 @@ std::string segment_temporary_name(uint64_t number);  // 1 gives "wal-0000000000
 // high (above 2^62).
 std::optional<uint64_t> segment_number(std::string_view name);
 
+// A log without its newest segment looks like a shorter log. So the name of an empty file, the
+// bookmark, has the number of a durable batch in that segment. Renaming it needs neither space nor
+// an inode, and it has no content that could be damaged. Releases before 0.7.0 ignore it.
+std::string bookmark_name(uint64_t batch);  // 42 gives "bookmark-000000000000002a"
+// Returns the batch that a bookmark names, or 0 if `name` is no bookmark.
+uint64_t bookmarked_batch(std::string_view name);
+
 // Each of these functions appends one record to `out`.
 void append_segment_record(const SegmentHeader& header, std::string& out);
 // To write a batch, append its records in this order, and skip those that you do not need:

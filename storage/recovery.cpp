@@ -73,6 +73,8 @@ class LogRecovery {
     bool is_truncated = false;
     // True if the place of the header is neither blank nor a valid header.
     bool has_garbled_header = false;
+    // True if its first batch says that a repair goes on (see Wal::encode_batch()).
+    bool continues_repair = false;
     // True if scan_sync_claims() has found a valid marker in the file.
     bool has_marker = false;
     // What is wrong with the file's header or size. Empty if nothing is.
@@ -172,8 +174,9 @@ class LogRecovery {
   // True if the log was damaged earlier and its repair is unfinished: the node still needs the lost
   // entries from the leader.
   bool repairing_ = false;
-  // The number of the last batch that was replayed.
+  // The number of the last batch that was replayed, and its segment.
   uint64_t last_batch_ = 0;
+  uint64_t last_batch_segment_ = 0;
 
   // A node must remember its term and vote even if its log is damaged. Every header in the log
   // repeats both. So we track the newest valid header: its position, and its term and vote.
@@ -190,7 +193,6 @@ class LogRecovery {
   HardState batch_hard_state_;
   std::optional<EntryMark> batch_reset_;
   bool batch_completes_repair_ = false;
-  bool batch_proves_nothing_ = false;
   std::vector<Entry> batch_entries_;
   uint64_t batch_bytes_ = 0;
   std::string batch_error_;
@@ -431,6 +433,11 @@ void LogRecovery::read_header(SegmentFile& file) {
   } else {
     file.has_valid_header = true;
     file.has_garbled_header = false;
+    const std::string_view rest = std::string_view(content_).substr(consumed);
+    BatchHeader first;
+    file.continues_repair = file.header.previous_end != LogPosition{} &&
+                            read_record(rest, record, consumed) == RecordStatus::kOk &&
+                            to_batch_header(record, first) && first.synced_up_to == LogPosition{};
     check_identity(file);
   }
 }
@@ -507,9 +514,12 @@ std::string LogRecovery::missing_segment_text(const SegmentFile& file) {
 
 // When a log is damaged, the node starts a new log in a new file. The old files may still be on
 // disk. This function sets first_log_file_ to the file where the newest log begins, so that
-// recovery skips them.
+// recovery skips them. If a long repair has compacted the new log, that log begins after a gap.
 void LogRecovery::find_first_log_file() {
+  size_t after_gap = 0;
   for (size_t i = 0; i < files_.size(); ++i) {
+    if (i > 0 && files_[i].number != files_[i - 1].number + 1) after_gap = i;
+    if (files_[i].continues_repair) first_log_file_ = std::max(first_log_file_, after_gap);
     if (files_[i].has_valid_header && files_[i].header.begins_repair) first_log_file_ = i;
   }
 }
@@ -550,6 +560,7 @@ bool LogRecovery::replay_segment(size_t position) {
                                     hard_state_text(header.hard_state), describe(header.last),
                                     hard_state_text(result_.hard_state), describe(last_entry_)));
   }
+  repairing_ = repairing_ || file.continues_repair;
   read_file_start(file, file.size);
   end_ = {file.number, kSegmentRecordBytes};
   segments_.push_back({file.number, header.last.index});
@@ -578,8 +589,6 @@ bool LogRecovery::replay_segment(size_t position) {
       return mark_damaged(file.name, end_.offset,
                           fmt::format("{}; {} proves that it was synced", batch_error_, next_name));
     }
-    // See `continues_repair` in Wal::encode_batch().
-    if (batch_proves_nothing_ && header.previous_end != LogPosition{}) repairing_ = true;
     apply_batch();
     end_.offset += batch_bytes_;
   }
@@ -614,7 +623,6 @@ LogRecovery::BatchStatus LogRecovery::parse_batch(LogPosition at, uint64_t limit
     return BatchStatus::kInconsistent;
   }
   batch_number_ = header.number;
-  batch_proves_nothing_ = header.synced_up_to == LogPosition{};
   // The header may announce more bytes than the file holds. This happens if a crash interrupts a
   // large write that was growing the file.
   if (header.body_bytes > rest.size() - consumed) return BatchStatus::kTornOrDamaged;
@@ -674,6 +682,7 @@ LogRecovery::BatchStatus LogRecovery::parse_body(std::string_view body) {
 
 void LogRecovery::apply_batch() {
   last_batch_ = batch_number_;
+  last_batch_segment_ = end_.segment;
   result_.hard_state = batch_hard_state_;
   if (batch_completes_repair_) repairing_ = false;
   if (batch_reset_) {
@@ -790,6 +799,7 @@ bool LogRecovery::check_tail(LogTail& tail) {
   tail.first_segment = files_.empty() ? 1 : files_[first_log_file_].number;
   tail.segments = segments_;
   tail.end_batch = last_batch_;
+  tail.end_batch_segment = last_batch_segment_;
   // The file that contains the end of the log is still in memory.
   const bool is_torn_or_whole = chain_.empty() || check_last_segment(files_[chain_.back()], tail);
   const SegmentFile* garbled = nullptr;
@@ -847,6 +857,14 @@ bool LogRecovery::check_last_segment(SegmentFile& file, LogTail& tail) {
 }
 
 }  // namespace
+
+uint64_t find_bookmark(Disk& disk) {
+  uint64_t batch = 0;
+  for (const std::string& name : disk.list()) batch = std::max(batch, bookmarked_batch(name));
+  // A data directory watches that the files stay which the node has read.
+  if (std::string nothing; batch != 0) disk.read(bookmark_name(batch), 0, 0, nothing);
+  return batch;
+}
 
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail) {
@@ -917,8 +935,9 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.outcome = Recovered::Outcome::kDamaged;
     result.message = fmt::format(
         "{}: the log begins after index {}, and no snapshot covers the earlier entries{}{}; {}",
-        tail.first_segment > 1 ? segment_name(tail.first_segment - 1) + " is missing"
-                               : snapshot_name(result.base.index) + " is missing",
+        tail.first_segment > 1
+            ? "a snapshot or " + segment_name(tail.first_segment - 1) + " is missing"
+            : snapshot_name(result.base.index) + " is missing",
         result.base.index.value(), damage.empty() ? "" : ": ", damage,
         repair_advice(result.hard_state));
     result.base = snapshot_last;
@@ -938,17 +957,21 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
       result.message += "recovering from the log alone, because no snapshot is usable: " + damage;
     }
   }
-  if (!result.snapshot) return;
-  if (result.outcome == Recovered::Outcome::kEmpty) {
+  // Even an unusable snapshot shows that there was a log.
+  if (result.outcome == Recovered::Outcome::kEmpty && (result.snapshot || !damage.empty())) {
     result.outcome = Recovered::Outcome::kDamaged;
     result.hard_state = {snapshot_last.term, kForgottenVote};
-    result.message = fmt::format("there is a snapshot up to entry {}, but the log is missing; {}",
-                                 snapshot_last.index.value(), repair_advice(result.hard_state));
+    result.message =
+        fmt::format("there is a snapshot {}, but the log is missing; {}",
+                    result.snapshot ? fmt::format("up to entry {}", snapshot_last.index.value())
+                                    : "that is unusable",
+                    repair_advice(result.hard_state));
     result.identity = expected;
     result.base = snapshot_last;
     tail = tail_for_new_log(std::move(tail));
     return;
   }
+  if (!result.snapshot) return;
   const LogIndex last = result.base.index + result.entries.size();
   const auto term_at = [&](LogIndex index) {
     return index == result.base.index ? result.base.term

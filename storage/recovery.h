@@ -11,9 +11,9 @@
 // newest valid one, even if other parts of the log are damaged. If something after it is
 // unreadable, and its segment has no valid marker, the term and the vote are lost.
 //
-// All files of a directory can be undamaged, but outdated: the directory is an older copy, or its
-// newest files were removed. Recovery cannot see this in the files. So the caller says how many
-// batches the log once had, according to the file NODE or to another node.
+// All files of a directory can be undamaged, but outdated. If the newest segments are missing, the
+// bookmark (storage/log_format.h) says so. But an older copy has an older bookmark. So the caller
+// also says how many batches the log once had, according to the file NODE or to another node.
 #pragma once
 
 #include <cstdint>
@@ -38,6 +38,8 @@ struct LogTail {
   LogPosition end;
   // The number of the batch that ends there.
   uint64_t end_batch = 0;
+  // The segment with that batch. A torn write can leave a later one that has only its header.
+  uint64_t end_batch_segment = 0;
   // The size to which the file of `end` was filled with zeros.
   uint64_t file_bytes = 0;
   // How many bytes the current log file may hold before the node starts a new one. 0 means "start a
@@ -79,6 +81,9 @@ struct LogTail {
 // Updates `segments` for a batch in `segment` that replaces all entries from `index` on. Without
 // this, a long tail of discarded entries would keep its files until the log is as long again.
 void note_replacement(std::deque<LogTail::SegmentInfo>& segments, uint64_t segment, LogIndex index);
+
+// Returns the batch that the bookmark names, or 0 if there is no bookmark. This call blocks.
+uint64_t find_bookmark(Disk& disk);
 
 // Loads the log at startup and checks it for damage. This call blocks.
 // - `expected`: the node that must own the log.

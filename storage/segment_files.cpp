@@ -31,6 +31,7 @@ void SegmentFiles::start(const LogTail& tail, uint64_t next_bytes) {
   current_number_ = tail.end.segment;
   current_name_ = segment_name(current_number_);
   resume_offset_ = tail.end.offset;
+  resumed_segment_ = tail.end_batch_segment;
   last_segment_ = tail.last_segment;
   spare_state_ = tail.has_spare ? SpareState::kReady : SpareState::kNone;
   segments_.assign(tail.segments.begin(), tail.segments.end());
@@ -81,13 +82,19 @@ void SegmentFiles::prepare_spare(const LogPosition& log_end) {
 // written little by little as the log grows. The aim is to have the next file ready when the log
 // has used about half of the room that it had in the current one.
 bool SegmentFiles::should_fill_spare(const LogPosition& log_end) const {
-  if (log_end.segment > last_segment_) return true;
+  if (log_end.segment > last_segment_ || is_retrying_) return true;
   // After a restart, the current log file may be almost full, so the node will need the next file
   // soon. To have that file ready in time, we prepare it faster when little room is left.
   const uint64_t capacity = SegmentLayout(segment_bytes_).capacity();
   const uint64_t left = capacity - std::min(capacity - 1, resume_offset_);
   const uint64_t pace = 2 * segment_bytes_ / left;
   return spare_filled_bytes_ < pace * (log_end.offset - resume_offset_);
+}
+
+void SegmentFiles::retry_if_room() {
+  if (spare_state_ != SpareState::kNoRoom) return;
+  is_retrying_ = true;
+  create_spare();
 }
 
 void SegmentFiles::create_spare() {
@@ -121,9 +128,9 @@ size_t SegmentFiles::count_ending_in(LogIndex from, LogIndex to) const {
 }
 
 // Removes one segment file that is no longer needed, if there is one.
-void SegmentFiles::maybe_remove() {
+void SegmentFiles::maybe_remove(bool keeps_obsolete) {
   if (removing_ != Removing::kNothing) return;
-  if (!obsolete_.empty()) {
+  if (!obsolete_.empty() && !keeps_obsolete) {
     CHECK(obsolete_.front() < first_segment_);
     removing_ = Removing::kObsolete;
   } else {
@@ -134,7 +141,7 @@ void SegmentFiles::maybe_remove() {
     const bool can_remove_oldest = segments_.size() >= 2 &&
                                    segments_[1].prev_log_index <= released_index_ &&
                                    segments_[1].number <= current_number_;
-    if (!can_remove_oldest) return;
+    if (!can_remove_oldest || (first_segment_ == resumed_segment_ && !has_begun_current())) return;
     // Remove the oldest log file, because we no longer need any entry in it. (It may have no
     // entries at all, if a crash left it without a valid header.)
     CHECK(first_segment_ < current_number_, "the segment with the end of the log must stay");
@@ -190,7 +197,10 @@ SegmentFiles::Result SegmentFiles::on_disk_done(DiskToken token, DiskStatus stat
       break;
     case kSync: disk_.rename(spare_name_, segment_name(last_segment_ + 1), kRename); break;
     case kRename: disk_.sync_directory(kSyncDirectory); break;
-    case kSyncDirectory: spare_state_ = SpareState::kReady; return Result::kReady;
+    case kSyncDirectory:
+      spare_state_ = SpareState::kReady;
+      is_retrying_ = false;
+      return Result::kReady;
     case kRemove: disk_.sync_directory(kSyncRemoval); break;
     case kSyncRemoval:
       if (removing_ == Removing::kObsolete) {

@@ -32,6 +32,8 @@ class SegmentFiles {
   uint64_t current_number() const { return current_number_; }
   // Returns the name of the file to which the log is being written.
   const std::string& current_name() const { return current_name_; }
+  // Returns true if this process has begun that segment.
+  bool has_begun_current() const { return current_number_ != 0 && resume_offset_ == 0; }
   // Adds a segment to the log, and returns its number. `log_end` is the current end of the log, and
   // `prev_log_index` is the index of the log's last entry. Call open_next() before writing to the
   // new segment.
@@ -58,22 +60,22 @@ class SegmentFiles {
   bool has_obsolete() const { return !obsolete_.empty(); }
   // Starts deleting one log file that is no longer needed, if there is any. on_disk_done() returns
   // kRemoved once the deletion is durable.
-  void maybe_remove();
+  void maybe_remove(bool keeps_obsolete);
 
   // ---- A full disk
 
   // Returns true if the disk has no room for the next file of the log (the spare segment).
-  bool lacks_room() const { return spare_state_ == SpareState::kNoRoom; }
+  bool lacks_room() const { return spare_state_ == SpareState::kNoRoom || is_retrying_; }
   // Returns how many bytes must be free to prepare the spare segment.
   uint64_t room_for_spare() const {
     return spare_bytes_ + (leaves_room() ? snapshot_room_bytes() : 0);
   }
   // A spare segment leaves this much room for the snapshot that will free older segments.
   uint64_t snapshot_room_bytes() const { return segment_bytes_ / 2; }
-  // Tries again to prepare the next file of the log, after a full disk has made the last attempt
-  // fail.
-  // REQUIRES: lacks_room().
-  void retry_if_room() { create_spare(); }
+  // Tries again to prepare the next file of the log, if a full disk has made the last attempt fail.
+  // lacks_room() stays true until the file is ready, because free bytes prove nothing if the disk
+  // is out of inodes, or a quota is used up.
+  void retry_if_room();
 
   // ---- Disk calls
 
@@ -140,11 +142,15 @@ class SegmentFiles {
   // The offset in the current file at which writing resumed after a restart. 0 if this process
   // began the file itself.
   uint64_t resume_offset_ = 0;
+  // The segment with the last batch that recovery has found. It stays until this process has begun
+  // another, because a log without any batch counts as lost.
+  uint64_t resumed_segment_ = 0;
   // The number of the log's newest segment file. The spare segment, which is prepared in advance
   // and not in use yet, has the number last_segment_ + 1.
   uint64_t last_segment_ = 0;
 
   SpareState spare_state_ = SpareState::kNone;
+  bool is_retrying_ = false;  // from retry_if_room() until the spare is ready
   // The next log file is prepared in advance by filling it with zeros. This is how many bytes of
   // zeros have been written to it so far.
   uint64_t spare_filled_bytes_ = 0;

@@ -50,12 +50,18 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
     return result;
   }
   LogTail tail;
-  result = recover_log(disk_, expected, file_bytes_, config_.known_batch, tail);
+  bookmark_ = find_bookmark(disk_);
+  const uint64_t known_batch = std::max(config_.known_batch, bookmark_);
+  result = recover_log(disk_, expected, file_bytes_, known_batch, tail);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
   const HardState logged = result.hard_state;
   const bool has_marked_vote = is_later_vote(tail.marked_vote, logged);
   if (has_marked_vote) result.hard_state = unlogged_vote_.emplace(tail.marked_vote);
   const std::string damage = snapshots_.recover(expected, result);
+  if (!disk_.lookup_error().empty()) {
+    result.outcome = Recovered::Outcome::kRefused;
+    result.message = disk_.lookup_error();
+  }
   if (result.outcome == Recovered::Outcome::kRefused) return result;
   reconcile_with_snapshot(expected, damage, tail, result);
   check_recovered(result, tail);
@@ -196,6 +202,8 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   part.bytes = buffer_.size() - part.begin;
   CHECK(part.at.offset + part.bytes == end_.offset + kBatchRecordBytes + body_bytes);
   end_.offset += kBatchRecordBytes + body_bytes;
+  // After a start, the bookmark may be missing, or a crash may have left it behind.
+  if (!fits || (first == 0 && !has_written_)) part.bookmark = last_batch_;
   // A marker gets a sync of its own where the next sync would come too late:
   // - A term or vote must survive any damage to its batch. Alone, it has a quicker way.
   // - The first batch of a segment shares its block with the only proof of the previous segment's
@@ -299,6 +307,14 @@ void Wal::write_marker() {
   disk_.write(segments_.current_name(), part.marker_offset, std::as_bytes(marker), kMarkerWrite);
 }
 
+// The batch is durable before the bookmark names it, or a crash would look like damage.
+void Wal::write_bookmark() {
+  const uint64_t batch = parts_[part_index_].bookmark;
+  CHECK(batch > bookmark_);
+  if (bookmark_ == 0) return disk_.create(bookmark_name(batch), kBookmarkWrite);
+  disk_.rename(bookmark_name(bookmark_), bookmark_name(batch), kBookmarkWrite);
+}
+
 void Wal::write_vote_markers() {
   CHECK(parts_.size() == 1);
   disk_.write(segments_.current_name(), layout_.marker_offset(end_.offset, 0),
@@ -315,6 +331,14 @@ void Wal::on_log_done(Token token) {
   if (token == kMarkerWrite && part.is_confirmed) {
     client_->on_storage_progress();
     return disk_.sync(segments_.current_name(), kMarkerSync);
+  }
+  if (token == kBookmarkWrite) {
+    bookmark_ = part.bookmark;
+    return disk_.sync_directory(kBookmarkSync);
+  }
+  if (part.bookmark > bookmark_) {
+    client_->on_storage_progress();
+    return write_bookmark();
   }
   if (part.first_index) segments_.on_replaced(*part.first_index);
   segments_.prepare_spare(end_);
@@ -335,9 +359,9 @@ void Wal::compact(LogIndex base) {
 }
 
 void Wal::maybe_remove_segment() {
-  // Remove no file while a damaged log is being repaired. If the node restarts before the repair is
-  // complete, recovery needs the old files to recognise that the log was damaged.
-  if (repairing_ || !failure_.empty()) return;
+  // A repair can wait for a long time, so its log is compacted too. But a segment must stay that
+  // says that the repair goes on, and those of a release before 0.6.0 do not.
+  if (!failure_.empty() || (repairing_ && !segments_.has_begun_current())) return;
   // Usually, nothing is removed while a write is in flight. The write may contain the first batch
   // of the next segment. If the oldest segment were removed before this batch is durable, a crash
   // could leave a log without any valid batch.
@@ -346,10 +370,10 @@ void Wal::maybe_remove_segment() {
   // write is durable, so the oldest segment can be removed. On a full disk, this may even be
   // necessary to make room for the next segment.
   //
-  // The exception does not apply to the files of a damaged log. They must stay until the write that
-  // completes the repair is durable, and this may be the write in flight.
-  if (busy_ && (!waits_for_segment() || segments_.has_obsolete())) return;
-  segments_.maybe_remove();
+  // The files of a damaged log must stay until the write that completes the repair is durable, and
+  // this may be the write in flight.
+  if (busy_ && (!waits_for_segment() || (segments_.has_obsolete() && !repairing_))) return;
+  segments_.maybe_remove(/*keeps_obsolete=*/repairing_);
 }
 
 // ---- Completion ----
@@ -374,7 +398,9 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
     return;
   }
   const Token token = static_cast<Token>(disk_token);
-  const bool is_write = token == kLogWrite || token == kMarkerWrite || token == kVoteWrite;
+  const bool is_write =
+      token == kLogWrite || token == kMarkerWrite || token == kVoteWrite || token == kBookmarkWrite;
+  is_retrying_ = false;
   if (is_write && status == DiskStatus::kNoSpace) {
     // The disk is full, so wait until retry_if_room() repeats the write. Waiting is safe, because
     // the node has not told anybody yet that the data is stored.
@@ -384,8 +410,10 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
   if (status != DiskStatus::kOk) {
     // Give up on the log for good. Retrying a failed sync is unsafe, because the retry can succeed
     // even though the data is gone.
-    stop(fmt::format("{} of {} failed: {}", is_write ? "write" : "sync", segments_.current_name(),
-                     to_string(status)));
+    const std::string file = token == kBookmarkWrite  ? bookmark_name(parts_[part_index_].bookmark)
+                             : token == kBookmarkSync ? "the data directory"
+                                                      : segments_.current_name();
+    stop(fmt::format("{} of {} failed: {}", is_write ? "write" : "sync", file, to_string(status)));
     return;
   }
   on_log_done(token);
@@ -425,14 +453,19 @@ void Wal::retry_if_room() {
     // The last write failed because the disk was full, and now there is room. Write the same bytes
     // to the same position again. This is safe even if the failed write stored some of them,
     // because they were never synced.
-    std::exchange(waits_for_room_, {}) == kMarkerWrite ? write_marker() : write_part();
+    is_retrying_ = true;
+    switch (*std::exchange(waits_for_room_, {})) {
+      case kMarkerWrite: write_marker(); break;
+      case kBookmarkWrite: write_bookmark(); break;
+      default: write_part();
+    }
   }
-  if (segments_.lacks_room() && free_bytes >= segments_.room_for_spare()) segments_.retry_if_room();
+  if (free_bytes >= segments_.room_for_spare()) segments_.retry_if_room();
 }
 
 uint64_t Wal::room_needed_bytes() const {
   if (segments_.lacks_room()) return segments_.room_for_spare();
-  return waits_for_room_ ? parts_[part_index_].bytes + parts_[part_index_].marker_bytes : 0;
+  return is_full() ? parts_[part_index_].bytes + parts_[part_index_].marker_bytes : 0;
 }
 
 // Stops the log permanently, because after a failed disk call nobody knows which data was lost.

@@ -75,7 +75,8 @@ class Wal final : public Storage, private DiskClient {
   // failed, all later writes fail too, and change nothing.
   //
   // A write with a hard state is always confirmed (see WalConfig::confirms_syncs). Raft begins with
-  // one, and promises nothing before. So it never relies on a last batch that has no marker.
+  // one, and promises nothing before. So it never relies on a last batch that has no marker, or on
+  // a segment that the bookmark does not name.
   //
   // A write that fits into one batch is atomic: after a crash, recovery finds all of it or nothing.
   // A batch is limited by batch_bytes_max, and by the size of a segment without its reserve (see
@@ -95,7 +96,9 @@ class Wal final : public Storage, private DiskClient {
   // made durable before the next one begins, so that a crash cannot leave a gap in the log.
   void compact(LogIndex base) override;
 
-  bool is_full() const override { return segments_.lacks_room() || waits_for_room_.has_value(); }
+  bool is_full() const override {
+    return segments_.lacks_room() || waits_for_room_ || is_retrying_;
+  }
   void retry_if_room() override;
   size_t scarce_files_between(LogIndex from, LogIndex to) const override {
     return is_short_of_room_ || is_full() ? segments_.count_ending_in(from, to) : 0;
@@ -123,7 +126,9 @@ class Wal final : public Storage, private DiskClient {
     kMarkerWrite,
     kMarkerSync,
     kReportFailure,
-    kVoteWrite
+    kVoteWrite,
+    kBookmarkWrite,
+    kBookmarkSync,
   };
   // One disk write. It contains one batch of log records, preceded by the file header if it starts
   // a new file.
@@ -138,6 +143,8 @@ class Wal final : public Storage, private DiskClient {
     bool is_confirmed = false;
     // The size of the markers that share the sync of a new vote, or 0 (see encode_vote_markers()).
     size_t vote_marker_bytes = 0;
+    // The number of the batch if the bookmark must move to it, and otherwise 0.
+    uint64_t bookmark = 0;
     // The index of the batch's reset or first entry, if it has one.
     std::optional<LogIndex> first_index;
   };
@@ -154,6 +161,7 @@ class Wal final : public Storage, private DiskClient {
   std::optional<EntryMark> take_reset(const StorageWrite& write);
   void write_part();
   void write_marker();
+  void write_bookmark();
   void maybe_remove_segment();
   void measure_room();
   // When a log file (segment) is full, a write must continue in the next one. That file may not be
@@ -207,6 +215,8 @@ class Wal final : public Storage, private DiskClient {
   SegmentLayout layout_;
   // The number of the newest batch that is durable.
   uint64_t durable_batch_ = 0;
+  // The batch in the name of the bookmark, or 0 if there is no such file.
+  uint64_t bookmark_ = 0;
   SegmentFiles segments_;
   SnapshotStore snapshots_;
 
@@ -217,9 +227,11 @@ class Wal final : public Storage, private DiskClient {
   // Writing buffer_ can take several disk writes, which are listed in parts_. This is the index of
   // the one in progress.
   size_t part_index_ = 0;
-  // The disk call that has found the disk full, if any: kLogWrite or kMarkerWrite. retry_if_room()
-  // repeats it as soon as the disk has room.
+  // The disk call that has found the disk full, if any. retry_if_room() repeats it as soon as the
+  // disk has room.
   std::optional<Token> waits_for_room_;
+  // True while that call is repeated. The disk counts as full until it has succeeded.
+  bool is_retrying_ = false;
   bool is_short_of_room_ = false;  // when the current segment was opened
 };
 

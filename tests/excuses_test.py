@@ -4,6 +4,7 @@
 import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 import unittest
@@ -40,6 +41,19 @@ class ExcusesTest(unittest.TestCase):
                        "restart: true duration_ms: 1000", "--json", "--level", "server",
                        "--set", "nodes=2", "--set", "faults.damage_majority=1")
             self.assertEqual(json.loads(said.splitlines()[-1])["excused"], {})
+
+    def test_any_file_can_be_lost_except_the_last_trace_of_another(self):
+        lose = "kind: BIT_ROT damage: MISSING target { node: 1 } restart: true duration_ms: 500 "
+        then = "} fault { trigger { at_ms: 1600 } "
+        segment, bookmark = lose + "aim: NEWEST_WRITE", lose + 'aim: ANYWHERE file: "bookmark-"'
+        node_file = lose + 'file: "NODE"'
+        wipe = "kind: WIPE target { node: 1 } duration_ms: 400"
+        for faults, excuses in ((segment, []), (bookmark, []), (node_file, ["node_file_restored"]),
+                                (segment + then + bookmark, ["last_trace_kept"]),
+                                (node_file + then + wipe, ["last_trace_kept"])):
+            said = run(faults, "--level", "server", "--trace", "text")
+            self.assertEqual(said.count(" is deleted"), 1, faults)
+            self.assertEqual(re.findall(r" excuse +(\w+)", said), excuses, faults)
 
     def test_no_drill_is_left_out(self):
         fault = "kind: UNSAFE_RECOVER target { node: 2 } times: 5 every_ms: 300"

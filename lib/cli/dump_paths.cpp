@@ -19,14 +19,16 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Adds the log files and snapshots of `directory` to `files`. Returns false if the directory cannot
-// be read.
+// Adds the log files and snapshots of `directory` to `files`. The bookmark follows the log.
+// Returns false if the directory cannot be read.
 bool add_files_of(const fs::path& directory, std::vector<fs::path>& files) {
   std::error_code code;
   std::vector<fs::path> found;
   for (fs::directory_iterator at(directory, code), end; !code && at != end; at.increment(code)) {
     const std::string name = at->path().filename().string();
-    if (segment_number(name) || name.starts_with("snapshot-")) found.push_back(at->path());
+    if (segment_number(name) || name.starts_with("snapshot-") || bookmarked_batch(name) != 0) {
+      found.push_back(at->path());
+    }
   }
   // Sort by name, but with log files first, because they are the most reliable source for the id of
   // the node that owns this directory.
@@ -79,6 +81,16 @@ size_t print_missing(const fs::path& before, const fs::path& path) {
   return 1;
 }
 
+// Returns the number of the last batch before the first invalid record, or 0.
+uint64_t last_batch_in(std::string_view bytes) {
+  uint64_t number = 0;
+  for_each_record(bytes, [&](size_t /*offset*/, const RecordView& record) {
+    if (BatchHeader header; to_batch_header(record, header)) number = header.number;
+    return true;
+  });
+  return number;
+}
+
 }  // namespace
 
 std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_count) {
@@ -101,14 +113,26 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_co
   }
   Identity owner;
   fs::path before;
+  uint64_t last_batch = 0;
   for (const fs::path& path : files) {
-    if (path.parent_path() != before.parent_path()) owner = Identity{};
+    if (path.parent_path() != before.parent_path()) {
+      owner = Identity{};
+      last_batch = 0;
+    }
     problem_count += print_missing(before, path);
     before = path;
+    if (const uint64_t batch = bookmarked_batch(path.filename().string())) {
+      // Only in a whole directory does the bookmark come after all segments.
+      if (batch <= last_batch || std::ranges::count(paths, path.string()) > 0) continue;
+      fmt::print("!! missing or unreadable: batch {}, which {} names\n", batch, path.string());
+      ++problem_count;
+      continue;
+    }
     std::string bytes;
     if (!read_markers_first(path, bytes)) {
       return fmt::format("{} cannot be read: {}", path.string(), std::strerror(errno));
     }
+    last_batch = std::max(last_batch, last_batch_in(bytes));
     size_t marked = 0;
     const std::string text = dump_file(path.filename().string(), bytes, owner, marked);
     const std::string marks = fmt::format(", {} marked !!", counted(marked, "place"));

@@ -298,7 +298,13 @@ std::string replication_of(NodeId node, const net::Status* leader) {
 
 std::string warnings_text(const net::Status& status) {
   std::string text;
-  if (status.disk_full()) {
+  if (status.lacks_inodes()) {
+    text += fmt::format(
+        "node {}: disk full: it cannot store increments until its file system has free inodes "
+        "(see 'df -i'){}\n",
+        status.id(),
+        status.durable_index() == 0 ? ". It cannot vote either, so stop no other node" : "");
+  } else if (status.disk_full()) {
     text += fmt::format(
         "node {}: disk full: it cannot store increments until {} bytes are free (free now: {} "
         "bytes)\n",
@@ -421,7 +427,7 @@ std::string warnings_text(const net::Status& status) {
   if (!status.repairing()) return text;
   const std::string until =
       status.repair_index() == 0
-          ? "the repair is waiting for a leader and a majority of undamaged nodes"
+          ? "the repair is waiting for a leader and enough undamaged voters"
           : fmt::format("the repair will be complete when the node has entry {}",
                         status.repair_index());
   return text +

@@ -130,6 +130,7 @@ std::string Survivor::read_owner() {
       return false;
     });
   }
+  if (!disk_->lookup_error().empty()) return directory_ + ": " + disk_->lookup_error();
   return identity_.node_id == kNoNode ? no_directory : "";
 }
 
@@ -249,7 +250,9 @@ std::string load_members(const std::vector<std::string>& pieces, Members& member
 // Only NODE names the founders, so without it, --peers must. A list that is too short would pass
 // the guard, and split a healthy group. What is left of the file, and the last vote, may expose it.
 std::string Survivor::check_founders() const {
-  const std::string remains = platform_.read_file(directory_ + "/NODE").bytes;
+  const FileContent file = platform_.read_file(directory_ + "/NODE");
+  if (file.status == FileContent::Status::kFailed) return directory_ + "/NODE: " + file.error;
+  const std::string& remains = file.bytes;
   constexpr std::string_view kVoterLine = "\nvoters: ";
   size_t count = 0;
   for (size_t at = 0; (at = remains.find(kVoterLine, at)) != std::string::npos; ++at) ++count;
@@ -464,11 +467,12 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
                    const UnsafeRecoverFlags& flags) {
   const Console& console = cluster.console;
   Survivor survivor(platform, cluster);
-  const bool is_parent =
-      !has_node_file(platform, flags.directory) &&
-      std::ranges::count(platform.list_directories(flags.directory), cluster.group) > 0;
-  std::string error =
-      survivor.open(flags.directory + (is_parent ? "/" + cluster.group : ""), flags.segment_bytes);
+  const Listing below = platform.list_directories(flags.directory);
+  const bool is_parent = !has_node_file(platform, flags.directory) &&
+                         std::ranges::count(below.names, cluster.group) > 0;
+  const std::string directory = flags.directory + (is_parent ? "/" + cluster.group : "");
+  std::string error = below.error.empty() ? survivor.open(directory, flags.segment_bytes)
+                                          : flags.directory + ": " + below.error;
   const int exit = survivor.has_usage_error() ? kExitUsage : kExitNotApplied;
   if (error.empty()) error = survivor.check_others(flags.assumed_lost);
   const EntryMark last = survivor.last();

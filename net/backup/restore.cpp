@@ -116,7 +116,7 @@ void begin_log(RestoredState& state, size_t rank, Duration wall_time) {
 }
 
 bool is_restored_file(const std::string& name) {
-  return name.starts_with("wal") || name.starts_with("snapshot");
+  return name.starts_with("wal") || name.starts_with("snapshot") || bookmarked_batch(name) != 0;
 }
 
 // Knows whether an operation is under way. A Wal prepares files in the background, and must not be
@@ -135,6 +135,7 @@ class Restorer::CountingDisk final : public Disk, private DiskClient {
   DiskStatus read(std::string_view file, uint64_t at, size_t length, std::string& out) override {
     return disk_.read(file, at, length, out);
   }
+  std::string lookup_error() const override { return disk_.lookup_error(); }
   bool lock() override { return disk_.lock(); }
   uint64_t free_bytes() override { return disk_.free_bytes(); }
   void start_read(std::string_view file, uint64_t at, size_t length, std::string* out,

@@ -1,6 +1,5 @@
 #include "net/posix/posix_disk.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/eventfd.h>
 #include <sys/file.h>
@@ -15,6 +14,7 @@
 
 #include "core/check.h"
 #include "net/posix/file_owner.h"
+#include "net/posix/list_entries.h"
 
 namespace tally {
 namespace {
@@ -143,26 +143,24 @@ PosixDisk::~PosixDisk() {
 
 // ---- Blocking calls ----
 
+void PosixDisk::fail_lookup(std::string_view what) {
+  if (!has_lookup_error_.exchange(true)) lookup_error_ = what;
+}
+
 std::vector<std::string> PosixDisk::list() {
-  std::vector<std::string> names;
-  const int fd = openat(directory_fd_, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  DIR* directory = fd < 0 ? nullptr : fdopendir(fd);
-  CHECK(directory != nullptr, "{}", errno_text(directory_));
-  while (const dirent* entry = readdir(directory)) {
-    const std::string_view name = entry->d_name;
-    struct stat status {};
-    if (name == kLockFile || fstatat(directory_fd_, entry->d_name, &status, 0) != 0) continue;
-    if (S_ISREG(status.st_mode)) names.emplace_back(name);
-  }
-  closedir(directory);
-  std::sort(names.begin(), names.end());
-  return names;
+  Listing listing = list_entries(directory_fd_, ".", S_IFREG);
+  if (!listing.error.empty()) fail_lookup(listing.error);
+  std::erase(listing.names, kLockFile);
+  return std::move(listing.names);
 }
 
 std::optional<uint64_t> PosixDisk::size(std::string_view file) {
   struct stat status {};
-  if (fstatat(directory_fd_, std::string(file).c_str(), &status, 0) != 0) return std::nullopt;
-  return static_cast<uint64_t>(status.st_size);
+  if (fstatat(directory_fd_, std::string(file).c_str(), &status, 0) == 0) {
+    return static_cast<uint64_t>(status.st_size);
+  }
+  if (errno != ENOENT) fail_lookup(errno_text(fmt::format("stat of {} failed", file)));
+  return std::nullopt;
 }
 
 DiskStatus PosixDisk::read(std::string_view file, uint64_t offset, size_t length,
@@ -186,6 +184,7 @@ bool PosixDisk::lock() {
     const int code = errno;
     lock_failure_ = {code == EWOULDBLOCK, std::generic_category().message(code)};
     if (code == EACCES) lock_failure_.error += fmt::format(" (check who owns {})", name);
+    if (has_lookup_error_) lock_failure_ = {false, lookup_error_};
     if (fd >= 0) close(fd);
     return false;
   };
@@ -206,7 +205,7 @@ bool PosixDisk::lock() {
     errno = code;
     if (code != 0) return fail();
   }
-  if (fsync(directory_fd_) != 0) return fail();
+  if (has_lookup_error_ || fsync(directory_fd_) != 0) return fail();
   lock_fd_ = fd;
   watch_.on_opened(kLockFile, fd);
   return true;
@@ -225,8 +224,14 @@ std::string PosixDisk::find_lost_file() {
 
 uint64_t PosixDisk::free_bytes() {
   struct statvfs status {};
-  if (fstatvfs(directory_fd_, &status) != 0) return 0;
+  if (fstatvfs(directory_fd_, &status) != 0) fail_lookup(errno_text("statvfs failed"));
   return static_cast<uint64_t>(status.f_bavail) * status.f_frsize;
+}
+
+bool PosixDisk::lacks_inodes() {
+  struct statvfs status {};
+  // A file system without a fixed number of inodes, such as Btrfs, reports none at all.
+  return fstatvfs(directory_fd_, &status) == 0 && status.f_files > 0 && status.f_favail == 0;
 }
 
 // ---- Asynchronous operations: the part that runs on the thread of the event loop ----
@@ -435,6 +440,7 @@ bool PosixDisk::is_idle(std::string_view file) const {
 }
 
 DiskStatus PosixDisk::run(const Operation& operation) {
+  if (has_lookup_error_) return DiskStatus::kIoError;
   switch (operation.kind) {
     case Kind::kCreate: {
       const int fd = openat(directory_fd_, operation.file.c_str(),

@@ -17,6 +17,7 @@
 // PosixDisk does not repeat failed operations. It reports every error to the client.
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
@@ -53,6 +54,7 @@ class PosixDisk final : public DataDirectory, private Watcher {
 
   std::vector<std::string> list() override;
   std::optional<uint64_t> size(std::string_view file) override;
+  std::string lookup_error() const override { return lookup_error_; }
   DiskStatus read(std::string_view file, uint64_t offset, size_t length, std::string& out) override;
   // Locks the directory and syncs its files, as described in core/env.h. Returns true immediately
   // if this object already has the lock.
@@ -71,6 +73,7 @@ class PosixDisk final : public DataDirectory, private Watcher {
   void remove(std::string_view file, DiskToken token) override;
   void sync_directory(DiskToken token) override;
   uint64_t free_bytes() override;
+  bool lacks_inodes() override;
 
   // Reports all finished operations. Returns false if there were none. The event loop calls this.
   // REQUIRES: not called from on_disk_done().
@@ -124,6 +127,7 @@ class PosixDisk final : public DataDirectory, private Watcher {
 
   PosixDisk(Loop& loop, std::string directory, int directory_fd);
   void on_ready(uint32_t events) override;
+  void fail_lookup(std::string_view what);
   void begin(Operation&& operation);
   void finish(Operation& operation, DiskStatus status, bool wake_loop);
   void work();
@@ -142,6 +146,8 @@ class PosixDisk final : public DataDirectory, private Watcher {
   const int event_fd_;  // an eventfd with which worker threads wake the event loop
   int lock_fd_ = -1;
   LockFailure lock_failure_;
+  std::string lookup_error_;
+  std::atomic<bool> has_lookup_error_ = false;  // for the worker threads
   FileWatch watch_;
   uint64_t sync_count_ = 0;
   size_t unfinished_count_ = 0;

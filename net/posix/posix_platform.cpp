@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -11,11 +12,11 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdlib>
-#include <filesystem>
 #include <system_error>
 #include <thread>
 
 #include "core/check.h"
+#include "net/posix/list_entries.h"
 #include "net/posix/posix_disk.h"
 #include "net/tls/openssl_credentials.h"
 
@@ -180,14 +181,8 @@ FileContent PosixPlatform::read_file_part(const std::string& path, uint64_t offs
   return file;
 }
 
-std::vector<std::string> PosixPlatform::list_directories(const std::string& path) {
-  std::vector<std::string> names;
-  std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator(path, ignored)) {
-    if (entry.is_directory(ignored)) names.push_back(entry.path().filename());
-  }
-  std::sort(names.begin(), names.end());
-  return names;
+Listing PosixPlatform::list_directories(const std::string& path) {
+  return list_entries(AT_FDCWD, path, S_IFDIR);
 }
 
 OpenedDirectory PosixPlatform::open_directory(const std::string& path) {

@@ -45,7 +45,7 @@ class PosixPlatform final : public Platform {
 
   FileContent read_file(const std::string& path) override;
   FileContent read_file_part(const std::string& path, uint64_t offset, size_t length) override;
-  std::vector<std::string> list_directories(const std::string& path) override;
+  Listing list_directories(const std::string& path) override;
   OpenedDirectory open_directory(const std::string& path) override;
 
   bool write_log(std::string_view lines) override { return log_.write(lines); }

@@ -77,13 +77,14 @@ struct RedisConnection final : Stream, Watcher {
   const uint32_t index;  // other classes refer to the connection by this number
   const uint64_t id;     // never used twice
   ClientSlots::Slot slot;
-  bool input_ended = false;        // the client has closed its sending direction
-  bool closing = false;            // execute no more commands; close after sending all replies
-  bool came_to_master = false;     // so it may be a client of Sentinel
-  bool is_sent_elsewhere = false;  // see send_elsewhere()
-  bool must_linger = false;        // the client may still be sending when the connection is closed
-  bool lingers = false;  // all replies are sent, and the server waits for the client to close
-  bool dirty = false;    // in the list of connections that flush() must process
+  bool input_ended = false;     // the client has closed its sending direction
+  bool closing = false;         // execute no more commands; close after sending all replies
+  bool came_to_master = false;  // so it may be a client of Sentinel
+  bool is_bundle_safe_to_repeat = false;  // so a new master need not wait for its answer
+  bool is_sent_elsewhere = false;         // see send_elsewhere()
+  bool must_linger = false;  // the client may still be sending when the connection is closed
+  bool lingers = false;      // all replies are sent, and the server waits for the client to close
+  bool dirty = false;        // in the list of connections that flush() must process
   bool resume_pending = false;  // in the list of connections whose commands may go on
   bool blocked = false;   // the socket's send buffer is full, because the client does not read
   Time last_active_at;    // when bytes were last received or sent

@@ -80,9 +80,15 @@ void RedisConnections::stop() {
 bool RedisConnections::has_answered() const {
   return std::ranges::none_of(connections_, [&](const auto& each) {
     if (each == nullptr) return false;
-    return parts_.is_stopping()
-               ? each->waits_for_node() || each->resume_pending
-               : each->came_to_master && !each->bundle.empty() && !each->bundle.only_reads();
+    return parts_.is_stopping() ? each->waits_for_node() || each->resume_pending
+                                : each->came_to_master && !each->bundle.empty() &&
+                                      !each->bundle.only_reads() && !each->is_bundle_safe_to_repeat;
+  });
+}
+
+bool RedisConnections::has_subscriptions() const {
+  return std::ranges::any_of(subscribers_, [&](uint32_t index) {
+    return connections_[index]->subscriptions != nullptr && !connections_[index]->input_ended;
   });
 }
 

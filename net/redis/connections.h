@@ -42,6 +42,10 @@ class RedisConnections {
   uint64_t next_id() const { return next_id_; }
 
   void add_subscriber(const RedisConnection& connection) { subscribers_.insert(connection.index); }
+  bool has_subscriptions() const;
+  void expect_subscribers_to_move() {
+    if (has_subscriptions()) parts_.subscriber_moves_until = parts_.now + kConnectTime;
+  }
   // Lets `put` append messages to the replies of each connection that has subscriptions.
   void publish(const std::function<void(RedisConnection&)>& put);
 

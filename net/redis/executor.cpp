@@ -32,16 +32,28 @@ std::string permission_error(const RedisCall& call) {
       user->name, call.command.name, to_string(call.command.needs));
 }
 
-// Commands with a key or a session may be repeated, and so pass.
+// Reads, commands with a key or a session, and changes of lifetimes. SET and DEL are not among
+// them, because a late copy would undo the increments that came after the first.
+bool is_safe_to_repeat(const RedisCommand& command) {
+  switch (command.verb) {
+    case RedisVerb::kExpire:
+    case RedisVerb::kPExpire:
+    case RedisVerb::kExpireAt:
+    case RedisVerb::kPExpireAt:
+    case RedisVerb::kPersist: return true;
+    case RedisVerb::kMulti:
+    case RedisVerb::kExec: return false;
+    default: return command.kind != RedisCommandKind::kIncrement;
+  }
+}
+
 bool meets_fence(const RedisParts& parts, const RedisConnection& connection,
                  std::string_view name) {
   if ((connection.id >= parts.fence_id && !parts.awaits_successor) || !connection.came_to_master ||
-      connection.failed_count > 0)
+      connection.failed_count > 0 || !parts.owner.redis_master().has_subscribers)
     return false;
   const RedisCommand* command = find_redis_command(name);
-  return command != nullptr &&
-         (command->kind == RedisCommandKind::kIncrement || command->verb == RedisVerb::kMulti ||
-          command->verb == RedisVerb::kExec);
+  return command != nullptr && !is_safe_to_repeat(*command);
 }
 
 }  // namespace
@@ -125,6 +137,9 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, std::string_view r
     connection.closing = connection.must_linger = true;
     return RedisStep::kDone;
   }
+  connection.is_bundle_safe_to_repeat =
+      is_safe_to_repeat(*command) &&
+      (connection.bundle.empty() || connection.is_bundle_safe_to_repeat);
   if (needs_pass && executes_reads(call)) return RedisStep::kWait;
   if (connection.transaction == nullptr && command->accepts_argument_count(call.arguments.size())) {
     switch (command->kind) {

@@ -53,13 +53,16 @@ struct RedisConfig {
   Thresholds thresholds;
 };
 
+// A client of Sentinel connects within this time after it was given an address, or was sent away.
+inline constexpr Duration kConnectTime = std::chrono::seconds(10);
+
 // The member to which clients of Sentinel are sent.
 struct RedisMaster {
   NodeId id;  // kNoNode: there is none, as far as this node knows
   std::string address;
   bool is_disputed = false;      // there is none, because the members serve different groups
   bool has_clients = false;      // some member has named a master to a client
-  bool has_subscribers = false;  // some member has had one
+  bool has_subscribers = false;  // see RedisServer::has_subscribers(), at any member
   bool has_leader = false;
   NodeId last_id = kNoNode;  // stays while there is no master
 };
@@ -121,6 +124,8 @@ struct RedisParts {
   std::array<Time, kRedisRefusalNames.size()> warn_at = {};
   // Until this time, a new client may come because Sentinel has named this node.
   Time named_until = {};
+  // Until this time, a subscriber that this node has sent away may be looking for another node.
+  Time subscriber_moves_until = {};
   // Connections with lower ids that came to this node as the master begin no more plain writes.
   uint64_t fence_id = 0;
   // While no successor is known, the plain writes of the other such connections wait.

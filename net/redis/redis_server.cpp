@@ -64,6 +64,7 @@ void RedisServer::stop(Time now) {
   parts_.stopping_since = now;
   parts_.probe = nullptr;
   listener_.stop();
+  connections_.expect_subscribers_to_move();
   connections_.stop();
 }
 

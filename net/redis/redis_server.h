@@ -63,6 +63,10 @@ class RedisServer final : public FrontEnd {
 
   // Returns true if no other master may be announced yet.
   bool is_draining() const { return events_.is_draining(); }
+  // Returns true if a client listens to the events of Sentinel here, or is moving to another node.
+  bool has_subscribers() const {
+    return connections_.has_subscriptions() || parts_.now < parts_.subscriber_moves_until;
+  }
   const AddressProbe* probe() const { return parts_.probe.get(); }
   const RedisCounts& counts() const { return parts_.counts; }
 

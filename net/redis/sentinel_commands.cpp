@@ -16,8 +16,6 @@
 namespace tally {
 namespace {
 
-// A client connects within this time after it was given the address.
-constexpr Duration kConnectTime = std::chrono::seconds(10);
 constexpr size_t kSubscriptionsMax = 64;
 constexpr size_t kChannelBytesMax = 64;
 
@@ -170,9 +168,11 @@ void answer_sentinel(const RedisCall& call, std::string_view read_error) {
   if (question == kSentinels) return put_instances(call, other_instances(call, status), "sentinel");
   if (question == kReplicas) return put_instances(call, replica_instances(call, status), "slave");
   if (call.parts.is_stopping()) return name_no_master(call, *question, kStopping);
-  if (!read_error.empty()) return name_no_master(call, *question, read_error);
   const RedisMaster& master = call.parts.owner.redis_master();
-  if (master.id != kNoNode) return name_master(call, *question, status);
+  if (read_error.empty() && master.id != kNoNode) return name_master(call, *question, status);
+  // go-redis now ends its subscription, and asks the next node.
+  call.connection.owner.expect_subscribers_to_move();
+  if (!read_error.empty()) return name_no_master(call, *question, read_error);
   name_no_master(call, *question,
                  master.is_disputed
                      ? "ERR NOT_APPLIED this node names no master, because the Redis ports of the "

@@ -8,11 +8,13 @@
 #include <vector>
 
 #include "core/next_multiple.h"
+#include "core/raft/new_group.h"
 #include "core/text.h"
 #include "net/identity/refusal_text.h"
 #include "storage/log_format.h"
 #include "storage/migration/migration.h"
 #include "storage/recovery.h"
+#include "storage/snapshot_store.h"
 
 namespace tally {
 namespace {
@@ -20,7 +22,9 @@ namespace {
 // How often a node looks whether its files have been deleted.
 constexpr Duration kCheckFilesInterval = std::chrono::seconds(1);
 
-bool is_log_file(const std::string& name) { return segment_number(name).has_value(); }
+bool is_log_file(const std::string& name) {
+  return segment_number(name) || snapshot_index(name) || bookmarked_batch(name) != 0;
+}
 
 std::vector<uint64_t> voters_of(const ServerOptions& options) {
   std::vector<uint64_t> voters;
@@ -74,7 +78,11 @@ std::string GroupDirectory::load_identity() {
 
 std::string GroupDirectory::recall_objection() {
   const std::string file = fmt::format("{}/{}", path_, kObjectionFile);
-  const Objection objection = Objection::decode(platform_.read_file(file).bytes, node_file_);
+  const FileContent content = platform_.read_file(file);
+  if (content.status == FileContent::Status::kFailed) {
+    return fmt::format("{}: {}", file, content.error);
+  }
+  const Objection objection = Objection::decode(content.bytes, node_file_);
   if (objection.from == kNoNode) return {};
   std::string text = fmt::format("{} remembers: {}", file, printable(objection.text));
   if (objection.refusal == net::REFUSAL_LEFT_BEHIND) return text;
@@ -144,7 +152,9 @@ std::string GroupDirectory::create() {
         "or, if its group has no majority without it, let 'tallyctl unsafe-recover' write it again",
         path_);
   }
-  for (const std::string& other : platform_.list_directories(path_)) {
+  const Listing below = platform_.list_directories(path_);
+  if (!below.error.empty()) return fmt::format("{}: {}", path_, below.error);
+  for (const std::string& other : below.names) {
     if (!has_node_file(platform_, fmt::format("{}/{}", path_, other))) continue;
     return fmt::format(
         "{} contains no data for the group '{}', but it does contain data for the group '{}'. "
@@ -223,7 +233,13 @@ std::string GroupDirectory::ignore(uint64_t checksum) const {
   return {};
 }
 
+std::string GroupDirectory::lookup_error() const {
+  const std::string error = is_open() ? disk_->lookup_error() : "";
+  return error.empty() ? error : fmt::format("{}: {}. Check the disk", path_, error);
+}
+
 std::string GroupDirectory::check_files(Time at) {
+  if (std::string error = lookup_error(); !error.empty()) return error;
   if (disk_->has_failed_to_sync()) {
     return fmt::format("the node is stopping: sync of the directory {} failed", path_);
   }
@@ -241,19 +257,30 @@ std::string GroupDirectory::check_files(Time at) {
   if (lost.empty()) return {};
   return fmt::format(
       "the node is stopping: {} while the node was running, so a restart would not find what the "
-      "node writes. If the data is gone, replace this node with '{} replace'",
+      "node writes. Start it again, and the others repair what it lacks. If NODE is gone, and you "
+      "have no copy, replace this node with '{} replace'",
       lost == "." ? fmt::format("the data directory {} was deleted, moved or replaced", path_)
                   : fmt::format("the file {}/{} was deleted, replaced or cut short", path_, lost),
       members_command_text(name_));
 }
 
+// Returns true if the files have more than an interrupted restore of `state` can leave. They then
+// give away that NODE is an early copy, and must stay.
+bool GroupDirectory::has_outgrown(const RestoredState& state, const WalConfig& config) const {
+  const auto is_later = [&](const std::string& file) {
+    return snapshot_index(file) > state.last.index;
+  };
+  if (std::ranges::any_of(disk_->list(), is_later)) return true;
+  LogTail tail;
+  const Recovered log =
+      recover_log(*disk_, identity_, segment_file_bytes(config.segment_bytes), 0, tail);
+  return log.hard_state.term > state.last.term + kSkippedTerms ||
+         node_file_.predates_recovery(tail.last_batch);
+}
+
 std::optional<std::string> GroupDirectory::restore(const WalConfig& config) {
   // If a peer remembers a log of this node, NODE is an early copy, and the log must be repaired.
-  // The log itself gives such a copy away if it has been through a recovery.
-  LogTail tail;
-  if (to_restore_ && has_log())
-    recover_log(*disk_, identity_, segment_file_bytes(config.segment_bytes), 0, tail);
-  if (to_restore_ && config.known_batch == 0 && !node_file_.predates_recovery(tail.last_batch)) {
+  if (to_restore_ && config.known_batch == 0 && !has_outgrown(*to_restore_, config)) {
     has_files_ = true;
     first_term_ = to_restore_->last.term;
     restorer_ = std::make_unique<Restorer>(*disk_, config, identity_, std::move(*to_restore_));

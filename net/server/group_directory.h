@@ -51,6 +51,8 @@ class GroupDirectory {
   // REQUIRES: no peer knows the directory's id.
   void undo_first_start();
 
+  // See Disk::lookup_error(). Any other error may be a wrong conclusion from this one.
+  std::string lookup_error() const;
   // Call this at deadline(), and after disk operations.
   std::string check_files(Time at);
   Time deadline() const { return check_files_at_; }
@@ -66,6 +68,7 @@ class GroupDirectory {
   std::string create();
   std::string recall_objection();
   bool has_log() const;
+  bool has_outgrown(const RestoredState& state, const WalConfig& config) const;
 
   Platform& platform_;
   const ServerOptions& options_;

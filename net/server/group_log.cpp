@@ -58,7 +58,9 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
                ? ""
                : ". If this keeps happening, run 'tallyctl status' to see how to repair the node"));
     }
-    if (note.kind == NoteKind::disk_full) {
+    if (note.kind == NoteKind::disk_full && directory.disk().lacks_inodes()) {
+      line("warning", "writes are refused until inodes are free in " + directory.path());
+    } else if (note.kind == NoteKind::disk_full) {
       line("warning",
            fmt::format("writes are refused until {} bytes are free in {}; only {} are free now",
                        wal.room_needed_bytes(), directory.path(), directory.disk().free_bytes()));

@@ -340,9 +340,7 @@ std::string HostedGroup::after_step() {
     }
   }
   if (std::string error = check_history(); !error.empty()) return error;
-  const AddressProbe* probe =
-      front_ends_.redis() != nullptr ? front_ends_.redis()->probe() : nullptr;
-  if (ports_.step(at, node_->raft(), transport_->links(), port_state_, probe))
+  if (ports_.step(at, node_->raft(), transport_->links(), port_state_, front_ends_.redis()))
     progress_.report_soon();
   if (const std::string text = ports_.take_warning(); !text.empty()) log_.line("warning", text);
   progress_.after_step(at, *node_, binding_batch(), *transport_);
@@ -397,7 +395,7 @@ void HostedGroup::on_peer_reached(NodeId peer) {
 void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
   progress_.on_progress(peer, progress);
   readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
-  const bool has_news = ports_.on_progress(peer, progress);
+  const bool has_news = ports_.on_progress(now(), peer, progress);
   if (has_news || node_file_.group_identity() == 0) has_new_input_ = true;
 }
 
@@ -617,6 +615,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   transport_->add_status(status);
   if (!started_) return;
   describe_node(*node_, *wal_, options_, now(), status);
+  status.set_lacks_inodes(status.disk_full() && disk().lacks_inodes());
   const Raft& raft = node_->raft();
   // Just after a restart, Raft may not know yet that this node is already a member of the group. So
   // also ask `node_file_`, which has the member list on disk.

@@ -150,10 +150,7 @@ class HostedGroup final : private Clock,
     ports_.on_master_named();
     has_new_input_ = true;
   }
-  void on_subscribed() override {
-    ports_.on_subscribed();
-    has_new_input_ = true;
-  }
+  void on_subscribed() override { has_new_input_ = true; }
   std::string redis_leader_address() const override {
     return redis_address_of(node_->raft().leader());
   }

@@ -68,6 +68,7 @@ std::string Readiness::problem(const net::Status& status) const {
   }
   if (!status.obstacle().empty()) return printable(status.obstacle());
   if (status.applied_index() == 0) return "no log entry has been applied yet";
+  if (status.lacks_inodes()) return "the disk is full: writes are refused until inodes are free";
   if (status.disk_full()) {
     return fmt::format(
         "the disk is full: writes are refused until {} bytes are free; only {} are free now",

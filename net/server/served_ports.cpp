@@ -53,9 +53,13 @@ ServedPorts::ServedPorts(const ServerOptions& options, std::string group)
   if (!options.http_listen.empty()) own_.set_http_group(has_choice ? options.http_group : group_);
 }
 
-bool ServedPorts::on_progress(NodeId peer, const net::LogProgress& progress) {
+bool ServedPorts::on_progress(Time now, NodeId peer, const net::LogProgress& progress) {
   master_.has_clients |= progress.ports().has_sentinel_clients();
-  master_.has_subscribers |= progress.ports().has_subscribers();
+  subscribed_until_.erase(peer);
+  if (progress.ports().has_subscribers()) {
+    const bool has_stopped = progress.ports().state() == net::Ports::CLOSED;
+    subscribed_until_[has_stopped ? kNoNode : peer] = now + kConnectTime;
+  }
   const auto old = reports_.extract(peer);
   // Clients may follow this master, even if the peer no longer leads at the next step.
   const NodeId named(progress.ports().master());
@@ -152,18 +156,22 @@ NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
 }
 
 bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,
-                       const AddressProbe* probe) {
+                       const RedisServer* redis) {
+  const AddressProbe* probe = redis != nullptr ? redis->probe() : nullptr;
+  const bool has_subscribers = redis != nullptr && redis->has_subscribers();
+  std::erase_if(subscribed_until_, [&](const auto& each) { return each.second <= now; });
+  master_.has_subscribers = has_subscribers || !subscribed_until_.empty();
   if (std::exchange(has_new_report_, false) || members_index_ != raft.members_index()) {
     count_groups(raft);
   }
   const std::string problem = address_problem(raft, links, probe);
-  const bool has_new_state =
-      own_.address_problem() != problem || own_.has_subscribers() != master_.has_subscribers ||
-      own_.state() != state || own_.has_sentinel_clients() != master_.has_clients;
+  const bool has_new_state = own_.address_problem() != problem ||
+                             own_.has_subscribers() != has_subscribers || own_.state() != state ||
+                             own_.has_sentinel_clients() != master_.has_clients;
   own_.set_is_unreached(probe != nullptr && probe->has_never_connected());
   own_.set_state(state);
   own_.set_has_sentinel_clients(master_.has_clients);
-  own_.set_has_subscribers(master_.has_subscribers);
+  own_.set_has_subscribers(has_subscribers);
   if (has_new_state) own_.set_address_problem(problem);
   if (now >= leaving_since_ + 3 * kMovingTime) leaving_ = kNoNode;
   master_.has_leader = raft.leader() != kNoNode;

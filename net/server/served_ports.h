@@ -10,7 +10,7 @@
 #include <string>
 
 #include "core/raft/raft.h"
-#include "net/redis/parts.h"
+#include "net/redis/redis_server.h"
 #include "net/server/config.h"
 #include "net/tcp/peer_links.h"
 
@@ -21,15 +21,14 @@ class ServedPorts {
   ServedPorts(const ServerOptions& options, std::string group);
 
   // Returns true if step() must be called.
-  bool on_progress(NodeId peer, const net::LogProgress& progress);
+  bool on_progress(Time now, NodeId peer, const net::LogProgress& progress);
   void on_master_named() { master_.has_clients = true; }
-  void on_subscribed() { master_.has_subscribers = true; }
   // A removed follower hears no more answers. So if the command removes one that is the master,
   // this begins to name another, and returns true until that is done, but for at most a second.
   bool must_move_master(Time now, const Raft& raft, const net::MembersCommand& command);
-  // Call this after each step. Returns true if own() has changed.
+  // Call this after each step. Returns true if own() has changed. `redis` may be null.
   bool step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,
-            const AddressProbe* probe);
+            const RedisServer* redis);
   Time deadline() const { return names_at_; }
 
   const net::Ports& own() const { return own_; }
@@ -50,6 +49,9 @@ class ServedPorts {
   Time leaving_since_;
   net::Ports own_;
   std::map<NodeId, net::Ports> reports_;  // peers before release 0.5.0 send none
+  // Until when each peer counts as having a subscriber, unless it reports again. Those of peers
+  // that have stopped are moving to another node, and stand under kNoNode.
+  std::map<NodeId, Time> subscribed_until_;
   bool has_new_report_ = true;
   LogIndex members_index_;  // of the members that count_groups() has seen
   std::string problem_;

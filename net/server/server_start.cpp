@@ -41,6 +41,9 @@ std::string prepare_parent_directory(Platform& platform, const std::string& path
   const OpenedDirectory opened = platform.open_directory(path);
   if (opened.directory == nullptr) return opened.error;
   const std::vector<std::string> files = opened.directory->list();
+  if (const std::string error = opened.directory->lookup_error(); !error.empty()) {
+    return fmt::format("{}: {}", path, error);
+  }
   if (files.empty()) return {};
   return fmt::format(
       "--data: {0} contains the file {1}, but with several groups, it may contain only a directory "
@@ -86,6 +89,10 @@ void Server::continue_start() {
     if (step_ == Step::kStoring) failure_ = listen();
     if (step_ == Step::kAskingPeers) failure_ = ask_peers();
     if (step_ == Step::kRestoring) failure_ = restore();
+    for (const auto& group : groups_) {
+      const std::string error = group->directory().lookup_error();
+      if (!error.empty()) failure_ = with_group_name(*group, error);
+    }
   }
   if (!failure_.empty() || is_stopped()) close();
 }

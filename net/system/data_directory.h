@@ -36,6 +36,8 @@ class DataDirectory : public Disk {
   static bool is_dispensable(std::string_view file) {
     return file == kDescriptionFile || file.ends_with(".new");
   }
+  // Returns true if the file system has no inode for another file.
+  virtual bool lacks_inodes() { return false; }
   // Drops the operations that have not begun. Afterwards, nothing is reported, and the buffers of
   // callers are not accessed.
   virtual void stop() = 0;

@@ -44,6 +44,11 @@ struct FileContent {
   std::string error = {};  // unless the status is kOk: the reason, such as "Permission denied"
 };
 
+struct Listing {
+  std::vector<std::string> names;  // sorted
+  std::string error = {};          // if not empty, names may be missing
+};
+
 struct OpenedDirectory {
   std::unique_ptr<DataDirectory> directory;  // null after an error
   std::string error = {};                    // a complete message for the operator
@@ -109,7 +114,7 @@ class Platform {
     return file;
   }
   // Returns the sorted names of the directories in `path`.
-  virtual std::vector<std::string> list_directories(const std::string& path) = 0;
+  virtual Listing list_directories(const std::string& path) = 0;
   // Opens a data directory, and creates it durably if its parent exists and it does not.
   virtual OpenedDirectory open_directory(const std::string& path) = 0;
 

@@ -285,8 +285,8 @@ PlanError amount_error(const Subject& subject, const Fault& fault) {
   if (fault.damage() == Fault::CUT && !fault.restart()) {
     return {"can cut a file only with restart: true", "damage"};
   }
-  if (fault.damage() == Fault::MISSING && (!fault.restart() || fault.file() == "NODE")) {
-    return {"can delete a file only with restart: true, and never the file NODE", "damage"};
+  if (fault.damage() == Fault::MISSING && !fault.restart()) {
+    return {"can delete a file only with restart: true", "damage"};
   }
   if (fault.group() > 1 &&
       (fault.damage() != Fault::BIT || fault.aim() != Fault::DATA || fault.has_file())) {

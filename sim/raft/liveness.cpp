@@ -95,7 +95,8 @@ bool LivenessPhase::heal(RaftHost& host) {
   } else {
     env_.faults.start_node(host);
   }
-  return !host.is_starting_or_stopping();
+  // Tally must start in the end, whatever has happened to its disk.
+  return !host.is_starting_or_stopping() && (host.has_node() || !env_.cluster.promises_service());
 }
 
 // Heals the chosen nodes, which means that they run again. If the undamaged nodes among them do not

@@ -113,9 +113,6 @@ class RaftCluster : public Cluster {
   virtual std::vector<uint32_t> stranded_hosts(const std::vector<uint32_t>& /*running*/) const {
     return {};
   }
-  // Called just before the simulator tries to replace the host's disk with an empty one. The old
-  // node may still be running.
-  virtual void before_new_disk(const RaftHost& /*host*/) {}
   // Called when the host gets an empty disk. The old node has stopped, and no new one runs yet.
   virtual void on_new_disk(const RaftHost& /*host*/) {}
 

@@ -174,7 +174,6 @@ bool RaftCluster::transfer(const Fault& fault, const Host& to) {
 // Replaces the host's data directory with an empty one, and starts a new node there. If this would
 // leave too few intact disks for a quorum, returns false and leaves the disk as it is.
 bool RaftCluster::replace_disk(const Fault& fault, RaftHost& host) {
-  before_new_disk(host);
   if (!may_damage(host)) return false;
   run_.faults.take_down(fault, host);
   on_new_disk(host);

@@ -57,9 +57,12 @@ void ServiceOracle::on_answer(uint32_t client, Reason reason) {
   const auto found = clients_.find(client);
   if (found == clients_.end() || !is_stated_limit(reason)) return;
   Client& own = found->second;
-  for (auto& [lane, open] : own.open) open.may_fail = true;
+  for (auto& [lane, open] : own.open) open.may_fail = open.has_met_limit = true;
   ++own.refusal_count;
   if (reason == Reason::kBusy && promises_turns_) return;
+  if (reason == Reason::kBusy && !own.open.empty()) {
+    oracles_.excuse(excuse::kTurnsNotJudged, fmt::format("client {} is refused as busy", client));
+  }
   own.open.clear();
   own.wait = {};
   own.refusal_count = 0;
@@ -77,7 +80,11 @@ void ServiceOracle::on_end(uint32_t client, uint64_t lane, Outcome outcome, Reas
     own.wait = {};
     own.refusal_count = 0;
   }
-  if (is_served || ended.may_fail) return;
+  if (is_served || ended.has_met_limit) return;
+  if (ended.may_fail) {
+    return oracles_.excuse(excuse::kClientRunsOutOfTime,
+                           fmt::format("an operation of client {} fails", client));
+  }
   oracles_.violate(
       Oracle::kService, "a request fails in a healthy cluster",
       fmt::format("all faults were over, but a {} of client {} ends with {} ({}), "

@@ -36,6 +36,7 @@ class ServiceOracle {
   struct Open {
     bool is_read = false;
     bool may_fail = false;
+    bool has_met_limit = false;
   };
   struct Client {
     std::map<uint64_t, Open> open;  // by lane

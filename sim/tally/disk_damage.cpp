@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
-#include <utility>
 #include <vector>
 
 #include "core/draw.h"
@@ -23,6 +22,14 @@ struct Range {
 // Returns the bytes at which `aim` points, in the files whose names begin with `prefix`.
 std::vector<Range> aimed_ranges(const SimDisk& disk, Fault::Aim aim, std::string_view prefix) {
   std::vector<Range> ranges;
+  if (aim == Fault::INTERRUPTED_WRITE) {
+    for (const auto& [file, offset] : disk.interrupted_sectors()) {
+      if (file.starts_with(prefix) && offset < disk.media(file).value_or("").size()) {
+        ranges.push_back({file, offset, 1});
+      }
+    }
+    return ranges;
+  }
   for (const std::string& file : disk.durable_file_names()) {
     if (!file.starts_with(prefix)) continue;
     const std::string bytes = disk.undamaged(file);
@@ -70,26 +77,9 @@ std::string rot(SimDisk& disk, const Range& block, Fault::Damage damage, uint64_
                      block.file, damage == Fault::ZEROS ? "zeros" : "garbage");
 }
 
-// Without its first sector, a log file looks like one that was just being created.
 std::string cut_short(SimDisk& disk, const Range& end) {
-  const std::optional<std::string_view> media = disk.media(end.file);
-  const uint64_t size = std::max<uint64_t>(end.offset, segment_number(end.file) ? kSectorBytes : 0);
-  if (!media || size >= media->size()) return {};
-  disk.replace(end.file, std::string(media->substr(0, size)));
-  return fmt::format("file {} is cut short at offset {}", end.file, size);
-}
-
-// Without the end of its log, a directory looks like an old copy, which is a fault of its own.
-std::string lose_file(SimDisk& disk, std::vector<Range> ranges, uint64_t place) {
-  const std::vector<Range> ends = aimed_ranges(disk, Fault::NEWEST_WRITE, "wal-");
-  std::erase_if(ranges, [&](const Range& range) {
-    if (!segment_number(range.file)) return !range.file.starts_with("snapshot-");
-    return ends.empty() || range.file >= ends.front().file;
-  });
-  if (ranges.empty()) return {};
-  const std::string& file = ranges[place % ranges.size()].file;
-  disk.lose_file(file);
-  return fmt::format("file {} is deleted", file);
+  disk.replace(end.file, std::string(disk.media(end.file)->substr(0, end.offset)));
+  return fmt::format("file {} is cut short at offset {}", end.file, end.offset);
 }
 
 std::string misdirect(SimDisk& disk, const Range& source, const Range& target) {
@@ -103,20 +93,29 @@ std::string misdirect(SimDisk& disk, const Range& source, const Range& target) {
 
 }  // namespace
 
+std::string file_to_lose(SimDisk& disk, const Fault& fault) {
+  disk.lock();
+  std::vector<std::string> files;
+  if (fault.aim() == Fault::ANYWHERE) {
+    files = disk.durable_file_names();  // also the empty ones
+  } else {
+    for (const Range& range : aimed_ranges(disk, fault.aim(), fault.file())) {
+      files.push_back(range.file);
+    }
+  }
+  // The directories of other groups have faults of their own.
+  std::erase_if(files, [&](const std::string& file) {
+    return !file.starts_with(fault.file()) || file.starts_with('/');
+  });
+  return files.empty() ? "" : files[static_cast<uint64_t>(fault.place()) % files.size()];
+}
+
 std::string damage_files(SimDisk& disk, const Fault& fault) {
   const auto place = static_cast<uint64_t>(fault.place());
-  std::vector<Range> ranges;
-  if (fault.damage() == Fault::CUT || fault.damage() == Fault::MISSING) disk.lock();
-  if (fault.aim() == Fault::INTERRUPTED_WRITE) {
-    for (const auto& [file, offset] : disk.interrupted_sectors()) {
-      if (file.starts_with(fault.file()) && disk.media(file)) ranges.push_back({file, offset, 1});
-    }
-  } else {
-    ranges = aimed_ranges(disk, fault.aim(), fault.file());
-  }
+  if (fault.damage() == Fault::CUT) disk.lock();
+  std::vector<Range> ranges = aimed_ranges(disk, fault.aim(), fault.file());
   if (ranges.empty()) return {};
   if (fault.damage() == Fault::CUT) return cut_short(disk, block_at(disk, ranges, place, 1));
-  if (fault.damage() == Fault::MISSING) return lose_file(disk, std::move(ranges), place);
   if (fault.kind() == BIT_ROT) {
     const auto block_bytes = static_cast<uint64_t>(fault.block_bytes());
     const Range block =

@@ -12,5 +12,9 @@ namespace tally::sim {
 
 // Returns a description for the trace, or "" if there was nothing to damage.
 std::string damage_files(SimDisk& disk, const Fault& fault);
+// Returns the file that a fault with the damage MISSING hits, or "" if there is none. Such a fault
+// is not for damage_files().
+// REQUIRES: no node runs.
+std::string file_to_lose(SimDisk& disk, const Fault& fault);
 
 }  // namespace tally::sim

@@ -74,7 +74,9 @@ uint64_t LogWatch::on_synced(std::string_view bytes) {
                                  name(), batch.number));
   }
   synced_batch_ = batch;
-  if (needs_marker || !unconfirmed_.empty()) {
+  awaits_marker_ |= needs_marker;
+  awaits_bookmark_ |= batch.position.offset == kSegmentRecordBytes;
+  if (awaits_marker_ || awaits_bookmark_) {
     unconfirmed_ += bytes;
   } else {
     oracles_.on_disk_synced(host_, bytes);
@@ -86,8 +88,22 @@ void LogWatch::on_marker_synced(const Marker& marker) {
   marked_end_ = std::max(marked_end_, marker.end());
   marked_batch_ = std::max(marked_batch_, marker.batch);
   has_unmarked_start_ = false;
-  if (unconfirmed_.empty() || marker.hard_state != synced_batch_.hard_state) return;
+  if (!awaits_marker_ || marker.hard_state != synced_batch_.hard_state) return;
   marked_vote_batch_ = synced_batch_.number;
+  awaits_marker_ = false;
+  maybe_confirm();
+}
+
+void LogWatch::on_directory_changed() {
+  if (!awaits_bookmark_ || unconfirmed_.empty()) return;
+  if (!disk_.media(bookmark_name(synced_batch_.number))) return;
+  awaits_bookmark_ = has_lost_end_ = has_lost_bookmark_ = false;
+  lost_segment_ = 0;
+  maybe_confirm();
+}
+
+void LogWatch::maybe_confirm() {
+  if (awaits_marker_ || awaits_bookmark_) return;
   oracles_.on_disk_synced(host_, unconfirmed_);
   unconfirmed_.clear();
 }
@@ -134,6 +150,8 @@ void LogWatch::before_start() {
   // The node will do the same first. It makes the media equal to what the node reads.
   disk_.lock();
   unconfirmed_.clear();
+  awaits_marker_ = false;
+  awaits_bookmark_ = true;
   while (disk_.was_ever_damaged() && settle_unnoticeable_damage()) {
   }
   const LogEnd end = find_log_end(/*is_undamaged=*/false);
@@ -235,6 +253,22 @@ std::string LogWatch::lose_newest_batch() {
                      batch.entries.front().index.value(), lost_index_.value());
 }
 
+std::string LogWatch::lose_file(const std::string& file) {
+  if (file.empty()) return {};
+  const bool loses_end = has_lost_end_ || file == find_log_end(/*is_undamaged=*/true).file;
+  const bool loses_bookmark = has_lost_bookmark_ || bookmarked_batch(file) != 0;
+  if (loses_end && loses_bookmark) {
+    oracles_.excuse(excuse::kLastTraceKept,
+                    fmt::format("{} keeps {}, the last trace of its log's end", name(), file));
+    return {};
+  }
+  has_lost_end_ = loses_end;
+  has_lost_bookmark_ = loses_bookmark;
+  lost_segment_ = std::max(lost_segment_, segment_number(file).value_or(0));
+  disk_.lose_file(file);
+  return fmt::format("file {} is deleted", file);
+}
+
 // A vote is durable in both slots before it is sent. So it is not lost while one readable marker is
 // left in the newest segment, whatever has happened to the batches, unless the file's end is gone.
 void LogWatch::on_vote_lost(uint64_t known_batch) {
@@ -243,7 +277,7 @@ void LogWatch::on_vote_lost(uint64_t known_batch) {
     const std::optional<uint64_t> number = segment_number(*file);
     if (!number) continue;
     const std::string_view media = *disk_.media(*file);
-    if (is_cut_short(media)) return;
+    if (is_cut_short(media) || *number < lost_segment_) return;
     const ScannedSegment segment = scan_segment(*number, media);
     if (segment.markers.empty()) {
       const bool is_spare = media.find_first_not_of('\0') == std::string_view::npos;

@@ -3,6 +3,7 @@
 // - It checks the markers (storage/marker.h). Each batch must be marked by the next sync. A batch
 //   with a term or vote, and with disk.confirm_syncs every batch, counts as durable for the oracles
 //   only when its marker is. So does the end of a log that a restart has found without a marker.
+//   The first batch of a segment or of a process counts only when the bookmark names it.
 // - Before a node starts, it looks for damage that no system could notice, and excuses exactly that
 //   (see sim/world/excuses.h). All other damage stays, and the node must report it.
 #pragma once
@@ -29,6 +30,8 @@ class LogWatch {
   // Call this for each write to a segment that a sync has made durable. Returns the number of the
   // batch in it, or 0 if it has no whole batch.
   uint64_t on_synced(std::string_view bytes);
+  // Call this when names of files may have become durable.
+  void on_directory_changed();
   // Call this before a node reads the disk.
   void before_start();
   // Call this if the node that has just started says that its vote is lost.
@@ -42,6 +45,10 @@ class LogWatch {
   // Returns a description for the trace, or "" if this is declined.
   // REQUIRES: no node runs.
   std::string lose_newest_batch();
+  // Deletes `file`, with the same result and condition.
+  std::string lose_file(const std::string& file);
+  // The newest segment that was deleted since the node has last completed a write, or 0.
+  uint64_t lost_segment() const { return lost_segment_; }
   // The last entry that this disk has lost unnoticed, or 0 if there is none.
   LogIndex lost_index() const { return lost_index_; }
 
@@ -54,6 +61,7 @@ class LogWatch {
   };
 
   void on_marker_synced(const Marker& marker);
+  void maybe_confirm();
   LogEnd find_log_end(bool is_undamaged) const;
   bool settle_unnoticeable_damage();
   bool was_never_acknowledged(const ScannedBatch& batch, std::string_view written) const;
@@ -70,8 +78,14 @@ class LogWatch {
   // The last synced batch, and the last one whose term and vote a durable marker has ever had.
   BatchHeader synced_batch_;
   uint64_t marked_vote_batch_ = 0;
-  // A batch that is synced, but does not count as durable before its marker is.
+  // A batch that is synced, but does not count as durable before its marker and the bookmark are.
   std::string unconfirmed_;
+  bool awaits_marker_ = false;
+  bool awaits_bookmark_ = false;
+  uint64_t lost_segment_ = 0;
+  // True if the newest segment or the bookmark was deleted in that time.
+  bool has_lost_end_ = false;
+  bool has_lost_bookmark_ = false;
   // True from a start without a marker for the last batch, until a marker is durable.
   bool has_unmarked_start_ = false;
   LogIndex lost_index_;

@@ -125,17 +125,6 @@ std::vector<uint32_t> TallyCluster::stranded_hosts(const std::vector<uint32_t>& 
   return directories_.stranded_hosts(hosts);
 }
 
-void TallyCluster::before_new_disk(const RaftHost& host) {
-  // This host is about to lose its disk. First let every reachable node learn the id of its current
-  // data directory, so that they will notice when the host comes back with a different id.
-  for (const auto& other : hosts_) {
-    if (!can_connect(host, *other)) continue;
-    // We call this only for its side effect: both nodes learn each other's data directory id, even
-    // if they have never exchanged a message.
-    directories_.try_connect(host_at(host.number()), env_.queue.now(), host_at(other->number()));
-  }
-}
-
 void TallyCluster::on_new_disk(const RaftHost& host) {
   oracles_.on_new_disk(host_at(host.number()));
   directories_.on_new_disk(host_at(host.number()), env_.queue.now());

@@ -32,7 +32,6 @@ class TallyCluster : public RaftCluster {
       const std::vector<uint32_t>& targets) const override;
   bool needs_new_disk(const RaftHost& leader, const RaftHost& host) const override;
   std::vector<uint32_t> stranded_hosts(const std::vector<uint32_t>& running) const override;
-  void before_new_disk(const RaftHost& host) override;
   void on_new_disk(const RaftHost& host) override;
   void start_local_reads() override { local_reads_.start(); }
   void stop_local_reads() override { local_reads_.stop(); }

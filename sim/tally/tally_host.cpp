@@ -215,6 +215,8 @@ std::string TallyHost::damage(const Fault& fault) {
     what = log_watch_.lose_newest_batch();
   } else if (fault.kind() == WIPE || fault.kind() == OLD_COPY) {
     what = Host::damage(fault);
+  } else if (fault.damage() == Fault::MISSING) {
+    what = log_watch_.lose_file(file_to_lose(disk_, fault));
   } else {
     what = damage_files(disk_, fault);
   }
@@ -350,6 +352,8 @@ void TallyHost::disk_synced(std::string_view file, uint64_t /*offset*/, std::str
 }
 
 void TallyHost::after_disk_change(std::string_view file) {
+  if (file.empty()) log_watch_.on_directory_changed();
+  if (!own_node_) return;  // a server gets no crash copies
   // Nothing can be expected of a disk with damage that its node has not seen yet.
   if (!has_node() || start_count() < first_start_after_damage_) return;
   if (!crash_copies_.take_step(file)) return;

@@ -42,6 +42,7 @@ class TallyHost : public RaftHost, private tally::Network {
   // Returns how many batches of log entries the node is known to have written. If a restarting node
   // finds fewer on its disk, it has lost data.
   uint64_t known_batch() const { return known_batch_; }
+  uint64_t lost_segment() const { return log_watch_.lost_segment(); }
   // The id of the node's data directory. It changes when the fault NEW_DISK replaces the directory.
   uint64_t directory_id() const { return directory_id_; }
   // Like find_in(), for the members of any group, counted from 0.

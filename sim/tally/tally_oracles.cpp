@@ -366,7 +366,8 @@ void TallyOracles::forget_candidacy(const TallyHost& host, ObservedNode& observe
 // Every batch of writes in the log contains the term and the vote, so they can only be lost
 // together with the newest batch. The report is wrong if all of these conditions are met:
 // - The disk was not replaced by an older one.
-// - Nothing behind the last valid batch on the disk was damaged. So this batch is the newest one.
+// - Nothing behind the last valid batch on the disk was damaged or deleted. So this batch is the
+//   newest one.
 // - This batch does not say that the node had already forgotten its vote earlier.
 void TallyOracles::check_vote_really_lost(const TallyHost& host) {
   const SimDisk& disk = host.disk();
@@ -377,7 +378,7 @@ void TallyOracles::check_vote_really_lost(const TallyHost& host) {
     const BatchHeader found = newest_batch(*number, *disk.media(file));
     if (found.position > newest.position) newest = found;
   }
-  if (newest.number < host.known_batch()) return;
+  if (newest.number < host.known_batch() || newest.position.segment < host.lost_segment()) return;
   if (newest.hard_state.voted_for == kForgottenVote) return;
   for (const std::string& file : disk.durable_file_names()) {
     const std::optional<uint64_t> number = segment_number(file);

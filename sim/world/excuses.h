@@ -33,6 +33,24 @@ inline constexpr std::string_view kBatchAndMarkersGivenBack = "batch_and_markers
 // A server starts from an old backup, and reaches no peer that remembers a longer log. It cannot
 // know what it has forgotten, so it is stopped before it affects others, and gets its files back.
 inline constexpr std::string_view kOldCopyWithdrawn = "old_copy_withdrawn";
+// A second loss would take the only file that says that a lost file has existed: the bookmark and
+// the newest segment, or NODE and the whole log. One of the two stays, or is given back.
+inline constexpr std::string_view kLastTraceKept = "last_trace_kept";
+
+// ---- What the operator does for a server that cannot go on by itself, as the manual says
+
+// The server has refused a damaged or missing NODE, and gets the newest copy.
+inline constexpr std::string_view kNodeFileRestored = "node_file_restored";
+// The server has asked that its log and snapshots are moved away.
+inline constexpr std::string_view kLogMovedAway = "log_moved_away";
+// The server exits, because a peer has shown that its damaged disk lacks writes. It is restarted.
+inline constexpr std::string_view kExposedNodeExits = "exposed_node_exits";
+// A founder exits, because a foreign node refuses it, or the members have changed without it. It is
+// restarted without its file REFUSED.
+inline constexpr std::string_view kFounderTurnedAway = "founder_turned_away";
+inline constexpr std::string_view kRefusalOverruled = "refusal_overruled";
+// When the faults end, so do the administrator's commands, with what they have sent.
+inline constexpr std::string_view kCommandsInterrupted = "commands_interrupted";
 
 // ---- Progress that is not demanded
 
@@ -60,6 +78,17 @@ inline constexpr std::string_view kUnheardCandidacy = "unheard_candidacy";
 inline constexpr std::string_view kTransferToDamagedNode = "transfer_to_damaged_node";
 // A follower acts as the master of Sentinel, and a leader has not reached its own Redis address.
 inline constexpr std::string_view kFollowerStandsIn = "follower_stands_in";
+// A server with --redis-forward=false closes a connection, to send its client elsewhere.
+inline constexpr std::string_view kRedirectingServerCloses = "redirecting_server_closes";
+// An operation fails in the last phase. Its client was still busy with earlier ones, or may have
+// spent its time on a dead address or connection.
+inline constexpr std::string_view kClientRunsOutOfTime = "client_runs_out_of_time";
+// A client is refused as busy by so short a queue that chance decides whose turn it is.
+inline constexpr std::string_view kTurnsNotJudged = "turns_not_judged";
+// `tallyctl status` names a leader that was never elected, in a run with a foreign node.
+inline constexpr std::string_view kForeignLeaderInStatus = "foreign_leader_in_status";
+// A former master closes a connection at a write that a subscriber of Sentinel might repeat.
+inline constexpr std::string_view kFormerMasterCloses = "former_master_closes";
 // An increment has ended with UNKNOWN although all changes are planned, so a count may be higher by
 // one. Stops can leave no quorum, and sessions and requests can expire.
 inline constexpr std::string_view kUnknownInPlannedRun = "unknown_in_planned_run";

@@ -270,7 +270,7 @@ class SimDisk final : public Disk {
   void overwrite(std::string_view file, uint64_t offset, std::string_view bytes);
   // Makes the sector at `offset` unreadable.
   void spoil(std::string_view file, uint64_t offset);
-  // Gives a durable file other bytes, which are all readable.
+  // Gives a durable file other bytes, which are all readable, or brings a lost file back.
   // REQUIRES: no process uses the disk, and lock() was called since one has.
   void replace(std::string_view file, std::string bytes);
   // Deletes a durable file, under the same conditions.

@@ -334,9 +334,14 @@ std::string SimDisk::undone_names_text() const {
 }
 
 void SimDisk::replace(std::string_view name, std::string bytes) {
+  if (!media(name)) {
+    names_.push_back({std::string(name), allocate_file(name)});
+    durable_names_.push_back(names_.back());
+  }
   File& file = files_[durable_slot(name)];
   used_bytes_ = used_bytes_ - file.size + bytes.size();
-  file.size = file.damage_end = bytes.size();
+  file.size = bytes.size();
+  file.damage_end = bytes.size() + 1;  // the first byte that may be missing
   file.newest_write_offset = 0;
   file.damage_mask.resize(std::min(file.damage_mask.size(), bytes.size()));
   file.unreadable_sectors.clear();

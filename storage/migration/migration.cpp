@@ -142,7 +142,12 @@ class Migration final : private DiskClient {
   MigrationResult run() {
     constexpr size_t kNodeBytesMax = size_t{64} << 10;
     std::string old_node;
-    const bool has_node = disk_.read(kNode, 0, kNodeBytesMax, old_node) == DiskStatus::kOk;
+    const DiskStatus status = disk_.read(kNode, 0, kNodeBytesMax, old_node);
+    const bool has_node = status == DiskStatus::kOk;
+    if (status == DiskStatus::kIoError && exists(kStagedLog)) {
+      return {.outcome = MigrationResult::Outcome::kFailed,
+              .error = "NODE cannot be read. Check the disk"};
+    }
     const std::optional<NewNodeFile> node = has_node ? new_node_file(old_node) : std::nullopt;
     // While the staged NODE exists, nothing is decided, whatever has happened to the old one.
     const bool is_decided = has_node && !old_node.starts_with("version: 3\n") &&

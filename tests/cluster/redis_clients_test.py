@@ -85,6 +85,7 @@ class Client:
         return self
 
     def __exit__(self, *_rest):
+        self.file.close()
         self.socket.close()
 
     def read(self):

@@ -177,20 +177,33 @@ def test_a_follower_stays_the_master_under_new_leaders():
             expect(count <= 12, f"four transfers have taken its name {count} times")
 
 
+def keeps_connection(cluster):
+    """Moves the master. Returns whether an old connection to the former one can still count."""
+    old = cluster.wait_leader()
+    wait_for(lambda: named_port(cluster), "a master")
+    with Client(cluster.redis_ports[old]) as client:
+        client.ask("INCR limit")
+        transfer(cluster, new := old % 3 + 1)
+        # A node that answers "no master" would expect its subscribers to come back elsewhere.
+        wait_for(lambda: str(cluster.redis_ports[new]) in ask(cluster, old, "ROLE"), "the next")
+        wait_for(lambda: named_port(cluster, new) == cluster.redis_ports[new], "it is named")
+        for command in "TALLY.INCRBY b 1 ONCE key", "EXISTS b", "EXPIRE limit 600", "PERSIST limit":
+            expect(client.ask(command) == b":1\r\n", f"{command} passes")
+        expect(ask(cluster, old, "INCR a").startswith(":"), "a new connection counts")
+        return client.ask("INCR a") != b""
+
+
 def test_only_plain_writes_beside_subscribers_lose_their_connection():
     with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
-        for reply in b":1\r\n", b"":
-            old = cluster.wait_leader()
-            wait_for(lambda: named_port(cluster), "a master")
-            with Client(cluster.redis_ports[old]) as client:
-                client.ask("PING")
-                transfer(cluster, new := old % 3 + 1)
-                wait_for(lambda: named_port(cluster) == cluster.redis_ports[new], "the next")
-                expect(client.ask("TALLY.INCRBY b 1 ONCE key") == b":1\r\n", "a key passes")
-                expect(client.ask("EXISTS b") == b":1\r\n", "a read passes")
-                expect(client.ask("INCR a") == reply, f"INCR gets {reply}")
-            ask(cluster, new, "SUBSCRIBE +switch-master")
-        expect(ask(cluster, old, "INCR a") == ":2", "a new connection counts")
+        expect(keeps_connection(cluster), "nobody has subscribed")
+        for unsubscribes in False, True:
+            with Client(cluster.redis_ports[(cluster.wait_leader() + 1) % 3 + 1]) as events:
+                events.ask("SUBSCRIBE +switch-master")
+                expect(not keeps_connection(cluster), "a subscriber may repeat its increment")
+                if unsubscribes:
+                    events.ask("UNSUBSCRIBE")
+                    expect(keeps_connection(cluster), "it has unsubscribed")
+            expect(keeps_connection(cluster), "the subscriber has left")
 
 
 def test_an_address_that_dies_is_not_named_but_one_behind_a_nat_is():

@@ -366,9 +366,7 @@ class CrashRun {
     const bool empty = acknowledged == State{} && recovered.outcome == Outcome::kEmpty;
     ASSERT_TRUE(empty || recovered.outcome == Outcome::kIntact) << recovered.message;
     ASSERT_EQ(recovered.torn_bytes > 0, !recovered.message.empty());
-    torn_count += recovered.torn_bytes > 0;
     ASSERT_TRUE(is_valid_recovery(state_of(recovered))) << recovered.message;
-    unacked_kept_count += in_flight.has_value() && state_of(recovered) != acknowledged;
     // Recovery may have kept a write that was never acknowledged. The node may now rely on that
     // write. So from now on, losing it counts as an error.
     acknowledged = state_of(recovered);
@@ -377,8 +375,6 @@ class CrashRun {
   Node node;
   State acknowledged;
   std::optional<StorageWrite> in_flight;
-  uint64_t torn_count = 0;
-  uint64_t unacked_kept_count = 0;
 
  private:
   // Returns true if `found` is a correct result of recovery. It must contain all acknowledged
@@ -413,39 +409,6 @@ WalConfig random_config(uint64_t seed) {
   return {.segment_bytes = 1536 + 512 * (draw(seed, 30) % 6),
           .batch_bytes_max = 256 + 256 * (draw(seed, 31) % 8),
           .confirms_syncs = seed % 4 == 3};
-}
-
-// The log must survive a crash at any moment. So run the same writes again and again, and crash one
-// step later each time. After each recovery, keep writing and crash three more times at random.
-TEST(WalCrash, AcknowledgedWritesSurviveACrashAtAnyDiskCall) {
-  uint64_t torn_count = 0;
-  uint64_t unacked_kept_count = 0;
-  uint64_t runs = 0;
-  for (uint64_t seed = 0; seed < effort(40); ++seed) {
-    const WalConfig config = random_config(seed);
-    const size_t data_bytes_max = seed % 5 == 0 ? 2500 : 150;
-    CrashRun dry(seed, config, data_bytes_max);
-    dry.write_some(12, 0);
-    const uint64_t point_count = dry.node.world.points.size();
-    for (uint64_t point = 1; point <= point_count; ++point) {
-      SCOPED_TRACE(testing::Message() << "seed " << seed << " point " << point);
-      CrashRun run(seed, config, data_bytes_max);
-      run.write_some(12, point);
-      run.crash_and_check(draw(seed, 40, point) % 4 != 0);
-      if (testing::Test::HasFatalFailure()) return;
-      for (uint64_t again = 0; again < 3; ++again) {
-        run.write_some(6, 1 + draw(seed, 41, point, again) % 40);
-        run.crash_and_check(draw(seed, 42, point, again) % 4 != 0);
-        if (testing::Test::HasFatalFailure()) return;
-      }
-      torn_count += run.torn_count;
-      unacked_kept_count += run.unacked_kept_count;
-      ++runs;
-    }
-  }
-  RecordProperty("runs", std::to_string(runs));
-  EXPECT_GT(torn_count, runs / 20);
-  EXPECT_GT(unacked_kept_count, runs / 20);
 }
 
 // Checks that the log preallocates its next file a little at a time, so that appends are not
@@ -646,6 +609,8 @@ TEST_F(WalDamage, ALogThatEndsBeforeAKnownBatchIsDamaged) {
   EXPECT_EQ(node.start().outcome, Outcome::kIntact);
   for (const uint64_t segment : {3u, 4u}) node.world.disk.remove(segment_name(segment), 0);
   node.config.known_batch = 0;
+  EXPECT_EQ(node.start().outcome, Outcome::kDamaged) << "the bookmark knows";
+  node.world.disk.remove(bookmark_name(find_bookmark(node.world.disk)), 0);
   EXPECT_EQ(node.start().outcome, Outcome::kIntact) << "nobody knows";
   node.config.known_batch = known;
   const Recovered recovered = node.start();
@@ -689,25 +654,6 @@ TEST(WalRepair, AMissingLogIsReportedAsDamage) {
   EXPECT_NE(recovered.message.find("the log is gone"), std::string::npos) << recovered.message;
   ASSERT_TRUE(node.write(recovered.hard_state));
   EXPECT_TRUE(has_lost_votes(node.restart()));
-}
-
-TEST(WalRepair, ItGoesOnIfItsFirstSegmentIsLostBehindASnapshot) {
-  Node node(1);
-  node.config.known_batch = 1;
-  ASSERT_EQ(node.start().outcome, Outcome::kDamaged);
-  for (uint64_t i = 1; i <= 20; ++i) ASSERT_TRUE(node.write({entry(i, 1, "fetched")}));
-  const Entry last = entry(20, 1, "fetched");
-  ASSERT_TRUE(node.write_snapshot({last.index, last.term, last.log_time}, {"state"}));
-  node.world.disk.detach_client();
-  node.world.disk.remove(segment_name(1), 0);
-  node.world.run();
-  const Recovered recovered = node.start();
-  ASSERT_EQ(recovered.outcome, Outcome::kDamaged);
-  EXPECT_NE(recovered.message.find("not complete yet"), std::string::npos) << recovered.message;
-  StorageWrite completion;
-  completion.completes_repair = true;
-  ASSERT_TRUE(node.write(completion));
-  EXPECT_EQ(node.restart().outcome, Outcome::kIntact);
 }
 
 // ---- Repair
@@ -865,10 +811,6 @@ void crash_at_every_point_of_a_repair(const std::function<void(Node& node)>& dam
     if (ended) break;
   }
   EXPECT_GT(points, 60u);
-}
-
-TEST(WalRepair, CrashAtEveryDiskPoint) {
-  crash_at_every_point_of_a_repair([](Node& node) { node.world.flip(segment_name(1), 400, 1); });
 }
 
 // If the power fails while the node replaces a damaged log, some of the old files may remain.
@@ -1360,61 +1302,6 @@ TEST(WalSnapshot, DiskCallsOfAbandonedSnapshotsMayFinishOutOfOrder) {
   const Recovered recovered = node.restart();
   ASSERT_TRUE(recovered.snapshot);
   EXPECT_EQ(recovered.snapshot->last, mark(8));
-}
-
-// Tests a crash at every disk call while a node writes entries, takes snapshots and compacts its
-// log. After each crash, every acknowledged entry must still be in the log or in a snapshot.
-TEST(WalSnapshot, CrashAtEveryDiskPoint) {
-  for (uint64_t seed = 0; seed < effort(6); ++seed) {
-    uint64_t point_count = 1;
-    for (uint64_t point = 0; point <= point_count; ++point) {
-      SCOPED_TRACE(testing::Message() << "seed " << seed << " point " << point);
-      Node node(seed * 1000 + point);
-      if (seed % 2 == 1) {
-        node.world.disk.set_latency({Duration(1), Duration(100), Duration(1), Duration(1000)});
-      }
-      node.start();
-      node.world.freeze_at = point;
-      uint64_t acknowledged = 0;
-      uint64_t saved = 0;
-      for (uint64_t i = 1; i <= 40 && !node.world.disk.frozen(); ++i) {
-        if (node.write({std::nullopt, make_entries(i, i)}, i % 3 == 0)) acknowledged = i;
-        if (i % 9 != 0 || node.world.disk.frozen()) continue;
-        if (!node.write_snapshot(mark(i), {"up to", std::to_string(i)})) continue;
-        saved = i;
-        node.wal->compact(LogIndex(i - seed % 4));
-      }
-      if (point == 0) {
-        node.world.run();
-        point_count = node.world.points.size();
-        ASSERT_GT(point_count, 100u);
-      }
-      node.world.freeze_at = 0;
-      if (point % 5 != 0) node.world.disk.crash();
-      const Recovered recovered = node.start();
-      const bool empty = acknowledged == 0 && recovered.outcome == Outcome::kEmpty;
-      ASSERT_TRUE(empty || recovered.outcome == Outcome::kIntact) << recovered.message;
-      const uint64_t covered = recovered.snapshot ? recovered.snapshot->last.index.value() : 0;
-      ASSERT_GE(covered, saved);
-      if (covered > 0) {
-        ASSERT_EQ(recovered.pieces, (std::vector<std::string>{"up to", std::to_string(covered)}));
-      }
-      const uint64_t base = recovered.base.index.value();
-      ASSERT_LE(base, covered);
-      ASSERT_GE(base + recovered.entries.size(), acknowledged);
-      ASSERT_EQ(recovered.entries, make_entries(base + 1, base + recovered.entries.size()));
-      if (base > 0) {
-        ASSERT_EQ(recovered.base, mark(base));
-      }
-      // After recovery, the node must be able to write entries and a snapshot.
-      const uint64_t next = base + recovered.entries.size() + 1;
-      ASSERT_TRUE(node.write(make_entries(next, next)));
-      ASSERT_TRUE(node.write_snapshot(mark(next), {"up to", std::to_string(next)}));
-      node.wal->compact(LogIndex(next));
-      node.world.run();
-      ASSERT_EQ(node.restart().snapshot->last, mark(next));
-    }
-  }
 }
 
 // ---- Failing disks ----

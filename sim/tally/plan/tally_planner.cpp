@@ -79,10 +79,6 @@ void draw_damage(const FaultDrawer& drawer, uint64_t fault_id, const Params& par
   const bool hits_file = damage == Fault::CUT || damage == Fault::MISSING;
   if (damage == Fault::BIT || (hits_file && !fault.restart())) return;
   fault.set_damage(damage);
-  if (damage == Fault::MISSING) {
-    fault.clear_file();
-    fault.clear_aim();
-  }
   if (hits_file) return;
   // Smaller segments are miniatures, in which a sector stands for a block.
   const bool has_blocks = params.disk().segment_bytes() >= 16384;

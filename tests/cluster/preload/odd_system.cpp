@@ -4,17 +4,24 @@
 //   old_kernel   there is no epoll_pwait2(), as before Linux 5.11
 //   frozen       calls that change a file do not return, as during fsfreeze
 //   full         writing the file NODE fails with ENOSPC if the data contains this file's text
-//   NAME.test    line N has the addresses that look-up N of this name finds, with spaces between
+//   no_inodes    no file can be created, and statvfs() says that no inode is free
+//   bad_stat     fstatat() fails with EIO for the name in line 1, after as many calls as line 2
+//   says bad_readdir  the same for readdir(), when it comes to that name NAME.test    line N has
+//   the addresses that look-up N of this name finds, with spaces between
 //                them. The last line also serves later look-ups. An empty line is a failure
+#include <dirent.h>
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <netdb.h>
 #include <sys/epoll.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <cstdarg>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -60,6 +67,15 @@ bool is_refused(int fd, std::string_view data) {
   return path.filename() == "NODE.new";
 }
 
+bool fails_for(std::string_view behaviour, std::string_view name) {
+  static std::atomic<int> count = 0;
+  const int before = errno;
+  const std::vector<std::string> lines = lines_of(behaviour);
+  const bool fails = lines.size() == 2 && lines[0] == name && count++ >= std::stoi(lines[1]);
+  errno = fails ? EIO : before;
+  return fails;
+}
+
 }  // namespace
 
 // The C library declares these functions with reserved names for their parameters.
@@ -102,6 +118,37 @@ int fdatasync(int fd) {
 int unlinkat(int directory, const char* name, int flags) {
   wait_while_frozen(directory);
   return next<int(int, const char*, int)>("unlinkat")(directory, name, flags);
+}
+
+int openat(int directory, const char* name, int flags, ...) {
+  va_list rest;
+  va_start(rest, flags);
+  const mode_t mode = (flags & O_CREAT) != 0 ? va_arg(rest, mode_t) : 0;
+  va_end(rest);
+  if ((flags & O_CREAT) == 0 || !is_on("no_inodes") || faccessat(directory, name, F_OK, 0) == 0) {
+    return next<int(int, const char*, int, ...)>("openat")(directory, name, flags, mode);
+  }
+  errno = ENOSPC;
+  return -1;
+}
+
+int fstatvfs(int fd, struct statvfs* status) {
+  const int result = next<int(int, struct statvfs*)>("fstatvfs")(fd, status);
+  if (result == 0 && is_on("no_inodes")) {
+    status->f_files = 100;
+    status->f_ffree = status->f_favail = 0;
+  }
+  return result;
+}
+
+int fstatat(int directory, const char* name, struct stat* status, int flags) {
+  if (fails_for("bad_stat", name)) return -1;
+  return next<int(int, const char*, struct stat*, int)>("fstatat")(directory, name, status, flags);
+}
+
+dirent* readdir(DIR* directory) {
+  dirent* entry = next<dirent*(DIR*)>("readdir")(directory);
+  return entry != nullptr && fails_for("bad_readdir", entry->d_name) ? nullptr : entry;
 }
 
 int getaddrinfo(const char* name, const char* port, const addrinfo* hints, addrinfo** list) {

@@ -109,13 +109,23 @@ void PortOracle::judge_redis_end(const PortRequest& request) {
   const bool is_former_leader = host.successor_at() >= request.sent_at - fence_time &&
                                 !oracles_.answers().must_serve(host, request.connected_at);
   const auto is_fenced = [&] {
-    return has_subscribers_ && is_plain_write &&
-           (is_former_leader ||
-            may_follower_stand_in(request.host, request.connected_at, LogIndex(0)));
+    if (!has_subscribers_ || !is_plain_write ||
+        !(is_former_leader ||
+          may_follower_stand_in(request.host, request.connected_at, LogIndex(0))))
+      return false;
+    oracles_.excuse(excuse::kFormerMasterCloses,
+                    fmt::format("n{} closes a connection at a write", request.host + 1));
+    return true;
   };
-  demand(!must_serve(request, 0) || was_crowded(request) || limits.unread_bytes() > 0 ||
-             limits.redirect() || oracles_.answers().failed_port_at(host) >= request.sent_at ||
-             is_fenced(),
+  const auto is_sent_elsewhere = [&] {
+    if (!limits.redirect()) return false;
+    oracles_.excuse(excuse::kRedirectingServerCloses,
+                    fmt::format("n{} closes a connection", request.host + 1));
+    return true;
+  };
+  demand(!must_serve(request, 0) || was_crowded(request) ||
+             oracles_.answers().failed_port_at(host) >= request.sent_at || is_fenced() ||
+             is_sent_elsewhere(),
          request, "the end of the connection");
 }
 

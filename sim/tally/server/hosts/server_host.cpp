@@ -125,10 +125,16 @@ void ServerHost::follow_advice() {
   if (may_lose_members(env_.params, oracles_) || may_meet_foreign_peer_) {
     for (const GroupOption& group : groups_of(options_)) {
       const std::string below = env_.params.groups() > 1 ? group.name + "/" : "";
-      files_[fmt::format("{}/{}{}", options_.data_directory, below, kObjectionFile)] = "";
+      const std::string path =
+          fmt::format("{}/{}{}", options_.data_directory, below, kObjectionFile);
+      const bool is_main = below.empty() || group.name == group_name(0);
+      if (!disk_.size(is_main ? kObjectionFile : path)) continue;
+      files_[path] = "";
+      oracles_.excuse(excuse::kRefusalOverruled, fmt::format("n{} ignores {}", id().value(), path));
     }
   }
   if (std::exchange(exit_text_, {}).find("keep NODE") == std::string::npos) return;
+  oracles_.excuse(excuse::kLogMovedAway, fmt::format("n{} keeps only NODE", id().value()));
   Fault wipe;
   wipe.set_kind(WIPE);
   damage(wipe);
@@ -233,9 +239,16 @@ void ServerHost::judge_exit() {
   const bool is_new = !has_promised_ || std::ssize(joined_groups_) + 1 < env_.params.groups();
   const bool is_left_out = (may_lose_members(env_.params, oracles_) || may_meet_foreign_peer_) &&
                            is_new && failure.find("refuses the connection") != std::string::npos;
-  const bool has_cause = failure.empty() ? is_asked_to_stop_
-                                         : is_disk_at_fault || is_failure_expected_ ||
-                                               is_left_out || is_damaged() || has_lost_write();
+  const bool is_exposed =
+      (is_damaged() || has_lost_write()) && failure.find("is an older copy") != std::string::npos;
+  if (is_left_out || is_exposed) {
+    oracles_.excuse(is_exposed ? excuse::kExposedNodeExits : excuse::kFounderTurnedAway,
+                    fmt::format("n{} may exit", id().value()));
+  }
+  const bool has_cause = failure.empty()
+                             ? is_asked_to_stop_
+                             : is_disk_at_fault || is_failure_expected_ || is_left_out ||
+                                   is_exposed || starts_with_damaged_node_file_;
   for (const auto& [group, handover] : handovers_) {
     if (failure.empty()) handover.judge_exit(id(), group, clock(), oracles_);
   }

@@ -113,7 +113,6 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void receive(Packet&& packet) override;
   void run_node() override;
   void disk_synced(std::string_view file, uint64_t offset, std::string_view bytes) override;
-  void after_disk_change(std::string_view /*file*/) override {}  // no crash copies
 
   // These functions implement GroupObserver.
   void configure(size_t position, NodeConfig& node, WalConfig& wal) override;
@@ -150,6 +149,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool are_other_groups_intact() const override;
   std::string damage_node_file(const Fault& fault);
   bool has_damaged_node_file();
+  void give_node_file_back();
   void restore_node_file();
   void replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others);
 
@@ -199,6 +199,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   // The file NODE before its last damage, and all that damage has made of it.
   std::string node_file_copy_;
   std::set<std::string> damaged_node_files_;
+  bool is_node_file_lost_ = false;
   bool starts_with_damaged_node_file_ = false;
   uint64_t turn_count_ = 0;
   LagWatch lag_;

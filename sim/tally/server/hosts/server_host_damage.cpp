@@ -7,6 +7,7 @@
 #include "sim/tally/disk_damage.h"
 #include "sim/tally/server/hosts/server_host.h"
 #include "sim/tally/server/platform/server_options.h"
+#include "sim/tally/tally_oracles.h"
 
 namespace tally::sim {
 
@@ -23,13 +24,15 @@ void ServerHost::replace_main_directory(const SimDisk::Files& from, const SimDis
 }
 
 std::string ServerHost::damage(const Fault& fault) {
-  if (fault.group() > 1 || fault.file() == "NODE") {
+  const bool deletes = fault.damage() == Fault::MISSING;
+  if (fault.group() > 1 || (deletes ? file_to_lose(disk_, fault) : fault.file()) == "NODE") {
     std::string what = fault.group() > 1 ? damage_other_group(fault) : damage_node_file(fault);
     if (!what.empty()) first_start_after_damage_ = start_count() + 1;
     return what;
   }
   if (fault.kind() == NEW_DISK) {
     node_file_copy_.clear();
+    is_node_file_lost_ = false;
     other_directory_ids_.clear();
     joined_groups_.clear();
     files_before_loss_.reset();
@@ -38,9 +41,11 @@ std::string ServerHost::damage(const Fault& fault) {
   if (fault.kind() != WIPE && fault.kind() != OLD_COPY) {
     witnesses_.forget();
     Fault aimed = fault;
-    if (!fault.has_file()) aimed.set_file(fault.place() % 4 == 3 ? "snapshot-" : "wal-");
+    if (!fault.has_file() && !deletes)
+      aimed.set_file(fault.place() % 4 == 3 ? "snapshot-" : "wal-");
     return TallyHost::damage(aimed);
   }
+  give_node_file_back();
   // The copy may come back, but will not say where it is damaged. So look for damage that no system
   // could notice now, in place of the start that the server may never have got to.
   if (disk_.was_ever_damaged()) before_log_is_read();
@@ -97,6 +102,11 @@ std::string ServerHost::damage_node_file(const Fault& fault) {
   const std::string before(disk_.media("NODE").value_or(""));
   if (before.empty() || damaged_node_files_.contains(before)) return {};
   node_file_copy_ = before;
+  if (fault.damage() == Fault::MISSING) {
+    disk_.lose_file("NODE");
+    is_node_file_lost_ = true;
+    return "file NODE is deleted";
+  }
   std::string what = damage_files(disk_, fault);
   const std::string after(disk_.media("NODE").value_or(""));
   if (after != before) damaged_node_files_.insert(after);
@@ -105,20 +115,34 @@ std::string ServerHost::damage_node_file(const Fault& fault) {
 
 bool ServerHost::has_damaged_node_file() {
   const std::optional<uint64_t> size = disk_.size("NODE");
-  if (node_file_copy_.empty() || !size) return false;
+  if (node_file_copy_.empty() || !size) return is_node_file_lost_;
   std::string bytes;
   return disk_.read("NODE", 0, *size, bytes) != DiskStatus::kOk ||
          damaged_node_files_.contains(bytes);
 }
 
+// Without NODE and its log, a directory is a new one, which is the fault NEW_DISK.
+void ServerHost::give_node_file_back() {
+  if (!std::exchange(is_node_file_lost_, false)) return;
+  oracles_.excuse(excuse::kLastTraceKept,
+                  fmt::format("n{} gets NODE back, because its log is gone too", id().value()));
+  disk_.lock();
+  disk_.replace("NODE", node_file_copy_);
+}
+
 // The operator puts a copy back, but only after a process has met the damage.
 void ServerHost::restore_node_file() {
+  const auto is_of_log = [](const std::string& file) {
+    return segment_number(file) || bookmarked_batch(file) != 0;
+  };
+  if (std::ranges::none_of(disk_.list(), is_of_log)) give_node_file_back();
   const bool has_met_damage =
       std::exchange(starts_with_damaged_node_file_, has_damaged_node_file());
   if (!has_met_damage || !starts_with_damaged_node_file_) return;
+  oracles_.excuse(excuse::kNodeFileRestored, fmt::format("n{} gets a copy of NODE", id().value()));
   disk_.lock();
   disk_.replace("NODE", node_file_copy_);
-  starts_with_damaged_node_file_ = false;
+  starts_with_damaged_node_file_ = is_node_file_lost_ = false;
 }
 
 }  // namespace tally::sim

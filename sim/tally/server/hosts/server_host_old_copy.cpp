@@ -91,8 +91,8 @@ void ServerHost::end_probation() {
   probation_.reset();
   if (has_given_up) {
     has_copy_run_ = true;
-  } else {
-    is_withdrawn_ = true;
+  } else if (!std::exchange(is_withdrawn_, true)) {
+    oracles_.excuse(excuse::kOldCopyWithdrawn, fmt::format("n{} has ended", id().value()));
   }
 }
 

@@ -63,6 +63,9 @@ void Administrator::run_tallyctl(const std::string& command_words, Goal goal,
 // TCP goes on repeating what a process has sent before its end. Such a request could replace the
 // leader long after the faults are over.
 void Administrator::interrupt_commands() {
+  if (!commands_.empty()) {
+    machine_.oracles().excuse(excuse::kCommandsInterrupted, "the administrator ends tallyctl");
+  }
   commands_.clear();
   for (const auto& host : hosts_) tcp_.reset_connections(machine_.number(), host->number());
 }

@@ -105,7 +105,11 @@ void Inspector::on_wake() {
 void Inspector::check_status(const std::string& said) {
   const auto check = [&](int64_t id, int64_t term) {
     const std::pair claim(NodeId(static_cast<uint64_t>(id)), Term(static_cast<uint64_t>(term)));
-    if (may_meet_foreign_node_ || leaders_.contains(claim)) return;
+    if (leaders_.contains(claim)) return;
+    if (may_meet_foreign_node_) {
+      return machine_.oracles().excuse(excuse::kForeignLeaderInStatus,
+                                       fmt::format("n{} may be a foreign node", id));
+    }
     machine_.oracles().violate(
         Oracle::kCommands, "tallyctl status names a leader that was never elected",
         fmt::format("tallyctl status says that n{} leads in term {}", id, term));

@@ -65,9 +65,7 @@ class SimPlatform final : public Platform {
                                                    const std::string& cluster,
                                                    NodeId self) override;
   FileContent read_file(const std::string& path) override;
-  std::vector<std::string> list_directories(const std::string& path) override {
-    return directories_.list(path);
-  }
+  Listing list_directories(const std::string& path) override { return {directories_.list(path)}; }
   OpenedDirectory open_directory(const std::string& path) override {
     return {directories_.open(path)};
   }

@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+"""Takes files from real nodes, hides them behind errors, or leaves no inode for new ones."""
+
+import contextlib
+import os
+import pathlib
+import sys
+import tempfile
+import time
+
+from cluster import Cluster, expect, run_tests, wait_for
+from log_end_test import BIN, status_of
+
+FLAGS = ("--segment-bytes", "64KiB", "--confirm-syncs")
+LIBRARY = os.environ.get("TALLY_ODD_SYSTEM_LIBRARY")  # builds with sanitizers have none
+
+
+@contextlib.contextmanager
+def odd_cluster(nodes):
+    """Also gives the folder whose files switch on the behaviours of preload/odd_system.cpp."""
+    with tempfile.TemporaryDirectory() as odd, Cluster(
+            BIN, nodes=nodes, flags=FLAGS,
+            environment={"LD_PRELOAD": LIBRARY, "TALLY_ODD_SYSTEM": odd}) as cluster:
+        cluster.wait_leader()
+        yield cluster, pathlib.Path(odd)
+
+
+def segments(cluster, node):
+    return sorted(cluster.data(node).glob("wal-" + "?" * 16))
+
+
+def newest_segment(cluster, node):
+    return max(path for path in segments(cluster, node) if any(path.read_bytes()))
+
+
+def write(cluster, count):
+    cluster.ctl("bench", "--operations", str(count), "--clients", "1", "--pipeline", "10")
+
+
+def begin_segment(cluster, node):
+    before = newest_segment(cluster, node)
+    while newest_segment(cluster, node) == before:
+        write(cluster, 30)
+    return newest_segment(cluster, node)
+
+
+def test_a_node_without_its_newest_segment_is_not_elected():
+    with Cluster(BIN, flags=FLAGS) as cluster:
+        leader = cluster.wait_leader()
+        damaged, behind = (node for node in cluster.ids if node != leader)
+        cluster.ctl("inc", "hits", "100")
+        cluster.wait_equal()
+        cluster.stop(behind)
+        time.sleep(1)  # the others now write NODE, and then not for ten seconds
+        newest = begin_segment(cluster, damaged)
+        cluster.ctl("inc", "hits", "50")
+        cluster.kill(damaged)
+        cluster.kill(leader)
+        for path in segments(cluster, damaged):
+            if path >= newest:
+                path.unlink()
+        dump = cluster.ctl("log", "dump", str(cluster.data(damaged)), code=None).stdout
+        cluster.start(damaged)
+        cluster.start(behind)
+        read = cluster.ctl("--timeout-ms", "4000", "get", "hits", code=None).stdout
+        expect(not read, f"the two read {read}")
+        expect(status_of(cluster, damaged)["repairing"], "status does not show the damage")
+        expect("!! missing" in dump, "the dump does not show it")
+        cluster.start(leader)
+        cluster.wait_equal()
+        expect(cluster.ctl("get", "hits").stdout == "150\n", "increments are lost")
+
+
+def test_an_error_is_not_taken_for_a_missing_file():
+    if not LIBRARY:
+        return
+    with odd_cluster(nodes=1) as (cluster, odd):
+        newest = begin_segment(cluster, 1)
+        cluster.ctl("inc", "hits", "50")
+        cluster.kill(1)
+
+        def files():
+            return {path: path.read_bytes() for path in cluster.data(1).iterdir()}
+        before = files()
+        for behaviour, call_count in ("bad_stat", 5), ("bad_readdir", 4):
+            for good_calls in range(call_count):
+                (odd / behaviour).write_text(f"{newest.name}\n{good_calls}\n")
+                cluster.start(1)
+                wait_for(cluster.processes[1].poll, f"{behaviour} stops the node")
+                cluster.kill(1)
+                said = cluster.log(1)[cluster.log_began[1]:]
+                expect("failed: Input/output error" in said and "damaged" not in said, said)
+                expect(files() == before, f"the node has changed its files, and said: {said}")
+            (odd / behaviour).unlink()
+        cluster.start(1)
+        expect(cluster.ctl("get", "hits").stdout == "50\n", "increments are lost")
+
+
+def test_a_disk_without_inodes_is_full():
+    if not LIBRARY:
+        return
+    with odd_cluster(nodes=3) as (cluster, odd):
+        cluster.ctl("inc", "hits", "5")
+        cluster.wait_equal()
+        (odd / "no_inodes").touch()
+
+        def is_refused():
+            return any(cluster.ctl("--timeout-ms", "1000", "inc", "x" * 250, code=None).returncode
+                       for _ in range(50))
+        wait_for(is_refused, "writes are refused", limit=60)
+        expect(cluster.ctl("get", "hits").stdout == "5\n", "reads go on")
+        term = status_of(cluster, cluster.wait_leader())["term"]
+        for _ in range(4):
+            expect(is_refused(), "the disk seems to have room")
+        expect(cluster.metric('tally_notes_total{note="disk_has_room"') == 0, "it finds room")
+        expect(status_of(cluster, cluster.wait_leader())["term"] == term, "leaders step down")
+        said = cluster.ctl("status").stdout
+        expect("until its file system has free inodes" in said, said)
+        (odd / "no_inodes").unlink()
+        wait_for(lambda: "full" not in cluster.ctl("status").stdout, "the disks have room")
+        expect(cluster.ctl("inc", "hits").stdout == "6\n", "writes go on")
+
+
+def test_a_repair_that_waits_compacts_its_log():
+    flags = (*FLAGS, "--snapshot-log-bytes", "20000", "--kept-log-bytes", "0")
+    with Cluster(BIN, nodes=5, flags=flags) as cluster:
+        leader = cluster.wait_leader()
+        damaged, absent, *_ = (node for node in cluster.ids if node != leader)
+        cluster.ctl("inc", "hits", "5")
+        cluster.wait_equal()
+        cluster.stop(absent)
+        cluster.stop(damaged)
+        old_log = newest_segment(cluster, damaged)
+        os.truncate(old_log, 2048)  # so its vote is lost, and the repair needs all voters
+        for last in 10, 20:
+            cluster.start(damaged)
+            while int(segments(cluster, damaged)[-1].name[4:], 16) < last:
+                write(cluster, 1000)
+            wait_for(lambda: len(segments(cluster, damaged)) <= 5, "the log is compacted")
+            expect(status_of(cluster, damaged)["repairing"] and old_log.exists(), "it goes on")
+            cluster.kill(damaged)
+        expect("its repair is not complete yet" in cluster.log(damaged), "it has begun anew")
+        cluster.start(damaged)
+        cluster.start(absent)
+        wait_for(lambda: not old_log.exists(), "the repair ends")
+        cluster.wait_equal()
+
+
+if __name__ == "__main__":
+    sys.exit(run_tests(BIN, globals()))
