@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -30,6 +31,7 @@ class DiskWorld final : public SimDiskHost {
   }
   uint64_t disk_draw(uint64_t file_key, uint64_t ordinal, uint64_t aspect, uint64_t key) override {
     ++draw_count;
+    if (choose) return choose(static_cast<DiskAspect>(aspect), key);
     return draw(seed_, 7, file_key, ordinal, aspect, key);
   }
   void disk_point(DiskPoint point, std::string_view file) override {
@@ -94,6 +96,8 @@ class DiskWorld final : public SimDiskHost {
   std::vector<std::pair<DiskPoint, std::string>> points;
   std::vector<Synced> synced;
   uint64_t draw_count = 0;
+  // If set, it replaces the random numbers.
+  std::function<uint64_t(DiskAspect aspect, uint64_t key)> choose;
   // To make a disk call fail, set these fields and call disk.set_faults_enabled(true). For example,
   // with fault_call = kWrite and fault_after = 3, the third write fails and returns the error in
   // `fault`.

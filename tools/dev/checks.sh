@@ -7,7 +7,7 @@
 steps_of_ci=(format lint tests asan digests bugs seeds chaos)
 steps_of_full=(
   asan_full update debian13 archive frameworks alerts packages clang tsan oracle mutants seeds_full
-  slurm libraft servers fuzz bugs_full chaos_full bench
+  small_worlds slurm libraft servers fuzz bugs_full chaos_full bench
 )
 
 # Runs a command in a subshell, and prints its time. If it fails, says ADVICE and exits as it did.
@@ -276,6 +276,11 @@ check_oracle() {
   build release sim_tests
   TALLY_CHECKER_HISTORIES=1000000 build/release/bin/sim_tests --gtest_filter='CheckerOracle.*' \
     </dev/null
+}
+
+check_small_worlds() {
+  build release tally_tests
+  TALLY_SMALL_WORLDS_DEPTH=1 build/release/bin/tally_tests --gtest_filter='*SmallWorlds.*'
 }
 
 check_mutants() { verb_mutants --jobs "$jobs"; }

@@ -1,0 +1,120 @@
+#include "tests/storage/every_loss.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+namespace tally::sim {
+
+uint64_t Survivors::operator()(DiskAspect aspect, uint64_t sector) const {
+  if (aspect == DiskAspect::kCrashNames) return UINT64_MAX / kAllNames * names;
+  return (sectors >> sector % 2 & 1) != 0 ? UINT64_MAX : 0;
+}
+
+void EveryLoss::judge(DiskWorld& world, const Promises& promises, const std::string& story) {
+  promises_ = promises;
+  story_ = story;
+  const auto usual = world.choose;
+  // If everything survives, as in the first round, the process was only killed.
+  for (const Survivors::Sectors sectors : {Survivors::kAllSectors, Survivors::kNoSectors,
+                                           Survivors::kEvenSectors, Survivors::kOddSectors}) {
+    for (uint64_t names = 0; names <= Survivors::kAllNames; ++names) {
+      world.choose = Survivors{sectors, names};
+      SimDisk disk = world.disk;
+      disk.crash();
+      judge_losses(disk.copy());
+      if (disk.losses().names_lost == world.disk.losses().names_lost) break;
+    }
+    promises_.may_lack_marker = true;
+  }
+  world.choose = usual;
+}
+
+void EveryLoss::judge_losses(SimDisk::Files files) {
+  const std::hash<std::string> hash_of;
+  uint64_t hash = draw(hash_of(promises_.terms), promises_.batch, promises_.vote.term.value(),
+                       static_cast<uint64_t>(promises_.repair), uint64_t{promises_.has_loss});
+  for (const auto& [name, bytes] : files) {
+    if (!name.ends_with(".new")) hash += draw(hash_of(name), hash_of(bytes));
+  }
+  // What has passed without the excuse passes with it.
+  if (judged_.contains(hash) || !judged_.insert(hash + promises_.may_lack_marker).second) return;
+  judge_recovery(files, Loss::kNone, "");
+  if (promises_.has_loss) return;
+  for (auto& file : files) {
+    const auto [name, bytes] = file;
+    if (name.ends_with(".new")) continue;
+    const auto judge_with = [&, whole = bytes](std::string left, Loss loss) {
+      file.second = std::move(left);
+      if (file.second != whole) judge_recovery(files, loss, file.first);
+    };
+    judge_with(std::string(bytes.size(), '\0'), Loss::kZeros);
+    for (size_t at = 0; at < bytes.size(); at += kSectorBytes) {
+      const size_t count = std::min(kSectorBytes, bytes.size() - at);
+      judge_with(bytes.substr(0, at), Loss::kCut);
+      judge_with(std::string(bytes).replace(at, count, count, '\0'), Loss::kBlankSector);
+      std::string flipped = bytes;
+      flipped[at + count / 3] ^= 4;  // in a slot, this hits the marker
+      judge_with(flipped, Loss::kFlippedBit);
+    }
+    file = {"lost+found", bytes};
+    judge_recovery(files, Loss::kMissing, name);
+    file.first = name;
+  }
+}
+
+void EveryLoss::judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file) {
+  ++recovery_count_;
+  copy_.disk.restore(files);
+  // The newest NODE must raise no false alarm, and the oldest one must hide no loss.
+  WalConfig config = config_;
+  config.known_batch = promises_.has_loss ? 1 : loss == Loss::kNone ? promises_.batch : 0;
+  const Recovered found = Wal(copy_.disk, config).recover(kSmallWorldOwner, nullptr);
+  const char* rule = broken_rule(found, loss);
+  if (rule == nullptr) return;
+  constexpr const char* kLosses[] = {"no loss",   "missing ",           "all zeros in ",
+                                     "a cut in ", "a blank sector in ", "a flipped bit in "};
+  std::string& shortest = findings_[fmt::format("{}{}: {}", kLosses[static_cast<size_t>(loss)],
+                                                file.substr(0, file.find('-')), rule)];
+  const std::string story = fmt::format("{}; {} {}", story_, file, found.message);
+  if (shortest.empty() || story.size() < shortest.size()) shortest = story;
+}
+
+const char* EveryLoss::broken_rule(const Recovered& found, Loss loss) {
+  using Repair = Promises::Repair;
+  if (found.outcome == Recovered::Outcome::kRefused) return "the directory is refused";
+  const bool is_whole = found.outcome != Recovered::Outcome::kDamaged;
+  const bool admits_lost_vote = !is_whole && found.hard_state.voted_for == kForgottenVote;
+  if (!admits_lost_vote && found.hard_state != promises_.vote &&
+      !is_later_vote(found.hard_state, promises_.vote)) {
+    return "the vote is lost";
+  }
+  if (is_whole && promises_.repair == Repair::kGoesOn) return "the repair is forgotten";
+  if (!is_whole) {
+    if (loss != Loss::kNone || promises_.has_loss) return nullptr;
+    if (promises_.repair == Repair::kNone) return "a false alarm";
+  }
+  const uint64_t base = found.base.index.value();
+  if (found.snapshot && found.snapshot->last.index.value() > base &&
+      found.entries[found.snapshot->last.index.value() - base - 1].term !=
+          found.snapshot->last.term) {
+    return "the log contradicts the snapshot";
+  }
+  uint64_t count = base;
+  for (const Entry& entry : found.entries) {
+    if (count >= promises_.terms.size()) break;
+    if (entry.term != Term(static_cast<uint8_t>(promises_.terms[count]))) break;
+    ++count;
+  }
+  if (count >= promises_.terms.size()) return nullptr;
+  if (config_.confirms_syncs || loss != Loss::kBlankSector || !promises_.may_lack_marker ||
+      count < promises_.count_before_last_batch) {
+    return "entries are lost";
+  }
+  ++excused_count_;
+  return nullptr;
+}
+
+}  // namespace tally::sim

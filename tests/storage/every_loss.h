@@ -1,0 +1,75 @@
+// EveryLoss recovers copies of a disk: after a kill and after each kind of power loss, and then
+// with each single loss of a file, of its end, or of a sector.
+//
+// It has one rule: a node that calls itself whole has all that it has acknowledged, with its term
+// and vote. So that a node cannot keep the rule by never being whole, a disk without a loss must
+// be.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <unordered_set>
+
+#include "storage/wal.h"
+#include "tests/storage/disk_world.h"
+
+namespace tally::sim {
+
+inline constexpr Identity kSmallWorldOwner{11, 12, NodeId(3), 0x1234567890abcdef};
+
+// What a node has acknowledged.
+struct Promises {
+  enum class Repair : uint8_t { kNone, kGoesOn, kBeginsOrEnds };
+
+  std::string terms;  // of the entries from 1 on, one byte each
+  size_t count_before_last_batch = 0;
+  HardState vote;
+  uint64_t batch = 0;  // what the newest possible NODE says
+  Repair repair = Repair::kNone;
+  bool may_lack_marker = false;  // from a power loss or a failed sync until the next write
+  bool has_loss = false;         // the same from a loss, so that a further one would be the second
+};
+
+// Which of the unsynced changes survive a power loss or a failed sync.
+struct Survivors {
+  enum Sectors : uint8_t { kNoSectors, kEvenSectors, kOddSectors, kAllSectors };
+  static constexpr uint64_t kAllNames = 3;
+
+  uint64_t operator()(DiskAspect aspect, uint64_t sector) const;
+
+  Sectors sectors = kNoSectors;
+  uint64_t names = 0;  // this many thirds of the changes of names, from the first on
+};
+
+class EveryLoss {
+ public:
+  explicit EveryLoss(const WalConfig& config) : config_(config) {}
+
+  void judge(DiskWorld& world, const Promises& promises, const std::string& story);
+
+  const WalConfig& config() const { return config_; }
+  // Each kind of broken rule, with its shortest story.
+  const std::map<std::string, std::string>& findings() const { return findings_; }
+  uint64_t recovery_count() const { return recovery_count_; }
+  // How often the README's limit was met: without --confirm-syncs, the last batch reads as zeros.
+  uint64_t excused_count() const { return excused_count_; }
+
+ private:
+  enum class Loss : uint8_t { kNone, kMissing, kZeros, kCut, kBlankSector, kFlippedBit };
+
+  void judge_losses(SimDisk::Files files);
+  void judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file);
+  const char* broken_rule(const Recovered& found, Loss loss);
+
+  const WalConfig config_;
+  DiskWorld copy_{0};
+  Promises promises_;
+  std::string story_;
+  std::unordered_set<uint64_t> judged_;  // hashes of files with their promises
+  std::map<std::string, std::string> findings_;
+  uint64_t recovery_count_ = 0;
+  uint64_t excused_count_ = 0;
+};
+
+}  // namespace tally::sim
