@@ -13,7 +13,7 @@ namespace {
 
 // Checks that a seed on the command line is a plain decimal number. The argument parser, CLI11, is
 // too tolerant by itself: it would read 010 as 8, and 1e3 as 1.
-const CLI::Validator is_seed(
+const CLI::Validator is_plain_seed(
     [](std::string& text) -> std::string {
       uint64_t seed = 0;
       const bool is_padded = text.size() > 1 && text[0] == '0';
@@ -134,7 +134,7 @@ CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
 void add_seed(CLI::App& command, RunOptions& options, const std::string& help) {
   command.add_option("--seed", options.seed, help)
       ->type_name("SEED")
-      ->check(is_seed)
+      ->check(is_plain_seed)
       ->each([&options](const std::string&) { options.seed_given = true; });
 }
 

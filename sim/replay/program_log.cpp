@@ -136,12 +136,12 @@ std::string shape_of_line(std::string_view line) {
 }
 
 bool LogQuote::wants_more() const {
-  constexpr size_t kLineCountMax = 3;
+  constexpr size_t kErrorLinesMax = 3;
   // Go names the access, its function, and then its line.
   if (lines_.front() == "WARNING: DATA RACE") return lines_.size() < 4;
   const std::string& last = lines_.back();
   const auto has = [&](const char* rule) { return last.find(rule) != std::string::npos; };
-  return lines_.size() < kLineCountMax &&
+  return lines_.size() < kErrorLinesMax &&
          (last.ends_with(':') || has("===") || has("!!!") || has("***"));
 }
 
