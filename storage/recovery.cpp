@@ -929,7 +929,10 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.base = snapshot_last;
     return;
   }
-  if (snapshot_last.index < result.base.index) {
+  // Compaction leaves no base of an unknown term at the snapshot's end (see note_replacement()). So
+  // a file is missing then, and that must not pass for a conflict, which would drop all entries.
+  const bool lacks_base = result.base.index > LogIndex(0) && result.base.term == Term(0);
+  if (snapshot_last.index < result.base.index + (lacks_base ? 1 : 0)) {
     // The log must continue where the snapshot ends, but here there is a gap. For example, the
     // snapshot ends at entry 100 and the log starts at entry 151, so entries 101 to 150 are lost.
     result.outcome = Recovered::Outcome::kDamaged;
@@ -985,7 +988,7 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.base = snapshot_last;
     result.entries.clear();
     tail.needs_reset = true;
-  } else if (result.base.index > LogIndex(0) && result.base.term == Term(0)) {
+  } else if (lacks_base) {
     // If the log starts at entry 51, Raft needs the term of entry 50. Here, that term is unknown.
     // But a snapshot records the term of its last entry, say entry 80. So drop the entries that the
     // snapshot covers, and start the log at entry 81.

@@ -123,7 +123,7 @@ class SmallWorld final : private StorageClient {
   EntryMark last() const {
     return {LogIndex(terms_.size()), Term(static_cast<uint8_t>(terms_.back())), {}};
   }
-  // Three of them fill a segment.
+  // Two or three of them fill a segment.
   std::vector<Entry> add_entries(size_t count) {
     std::vector<Entry> entries(count);
     for (Entry& entry : entries) {
@@ -291,6 +291,14 @@ TEST_P(SmallWorlds, NoSingleLossGoesUnnoticed) { check(3, /*has_trouble=*/false)
 TEST_P(SmallWorlds, NorDoesOneAfterTroubleAtAnyDiskCall) { check(1, /*has_trouble=*/true); }
 
 INSTANTIATE_TEST_SUITE_P(ConfirmsSyncs, SmallWorlds, testing::Bool());
+
+TEST(LongerWorlds, AMissingSegmentDoesNotPassForAConflictWithTheSnapshot) {
+  EveryLoss judge({.segment_bytes = kSegmentBytesMin});
+  SmallWorld world(judge);
+  ASSERT_TRUE(world.found() && world.take_snapshot() && world.append() && world.vote());
+  ASSERT_TRUE(world.make({{"", &SmallWorld::replace_last_entry}}, true));
+  for (const auto& [what, story] : judge.findings()) ADD_FAILURE() << what << story;
+}
 
 TEST(LongerWorlds, CompactionKeepsTheLastBatchIfTheNextSegmentHasOnlyAHeader) {
   EveryLoss judge({.segment_bytes = kSegmentBytesMin});
