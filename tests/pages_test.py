@@ -89,7 +89,7 @@ def dead_references_of_alerts():
 
 
 def test_each_field_of_a_cluster_file_has_a_valid_example():
-    proto = "sim/programs/cluster.proto"
+    proto = "sim/programs/config/cluster.proto"
     source = (TOP / proto).read_text("utf-8")
     sections = (TOP / "docs/cluster-file.md").read_text("utf-8").split("\n## ")[1:]
     for message, section in zip((".Nodes", ".Clients", ""), sections):

@@ -44,7 +44,10 @@ ONLY_REPORTS = ("net/server/metrics.cpp",)
 WITHOUT_CIRCLES = ("core", "storage", "net", "sim", "lib")
 # The subfolders of sim/, from the lowest layer to the highest.
 SIM_LAYERS = ("page", "checker", "plan", "world", "workload", "raft", "foreign", "tally", "replay",
+              "programs/findings", "programs/models", "programs/config", "programs/search",
+              "programs/story", "programs/machines", "programs/nodes", "programs/clients",
               "programs")
+WITHOUT_PROCESSES = ("sim/programs/findings", "sim/programs/models")
 # The simulated world must work for any system, so it may not include these files.
 NOT_IN_THE_WORLD = ("core/node/", "core/raft/", "core/client/", "sim/checker/")
 NOT_FOR_PROGRAMS = ("core/raft/", "sim/raft/", "sim/tally/")
@@ -186,8 +189,10 @@ class Checker:
                 report("os-header", f"{name} reaches past the seam: go through Platform")
             if source.directory == "sim/world" and name.startswith(NOT_IN_THE_WORLD):
                 report("include-direction", "sim/world/ has only its cluster.h and workload.h")
-            if source.directory == "sim/programs" and name.startswith(NOT_FOR_PROGRAMS):
+            if source.path.startswith("sim/programs/") and name.startswith(NOT_FOR_PROGRAMS):
                 report("include-direction", "programs show neither a log nor members")
+            if source.directory in WITHOUT_PROCESSES and name.startswith(TRACER):
+                report("include-direction", "models and findings know nothing of processes")
             if 0 <= layer_in_sim(source.path) < layer_in_sim(name):
                 report("include-direction", f"{name} is in a layer above {source.directory}/")
             if quoted or not source.is_deterministic:
@@ -383,6 +388,9 @@ BAD = [
     ("sim/world/a.cpp", '#include "core/raft/members.h"', ["include-direction"]),
     ("sim/world/a.cpp", '#include "sim/raft/raft_host.h"', ["include-direction"]),
     ("sim/programs/a.cpp", '#include "sim/raft/raft_host.h"', ["include-direction"]),
+    ("sim/programs/models/a.cpp", '#include "sim/process/machine.h"', ["include-direction"]),
+    ("sim/programs/models/a.cpp", '#include "sim/programs/config/a.h"', ["include-direction"]),
+    ("sim/programs/nodes/a.cpp", '#include "sim/programs/a.h"', ["include-direction"]),
     ("net/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("core/a.cpp", '#include "tally_commit.h"', ["include-direction"]),
     ("tools/a.cpp", '#include "tests/fixture.h"', ["include-direction"]),

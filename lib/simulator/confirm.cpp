@@ -17,10 +17,6 @@
 namespace tally::tools {
 namespace {
 
-bool is_known(const sim::RunSpec& spec, const sim::RunResult& result) {
-  return result.violation && known_as(spec.subject.known_failures, *result.violation) != nullptr;
-}
-
 sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
                                const RunForResult& run) {
   sim::RunResult second = run(spec);
@@ -33,12 +29,10 @@ sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
   const auto same_count =
       std::ranges::mismatch(first.marks, second.marks).in1 - first.marks.begin();
   const std::vector<std::string> changes = sim::changed_inputs(first.inputs, second.inputs);
-  std::string cause;
-  if (!changes.empty()) {
-    cause = "; meanwhile, " + changes.front();
-  } else if (spec.subject.has_programs()) {
-    cause = "; a program may use RDRAND, which is hidden only if /proc/cpuinfo lists cpuid_fault";
-  }
+  const std::string cause =
+      changes.empty()
+          ? "; a program may use RDRAND, which is hidden only if /proc/cpuinfo lists cpuid_fault"
+          : "; meanwhile, " + changes.front();
   first.set_verdict(
       sim::RunResult::Verdict::kUnsupported,
       fmt::format("the run does not repeat: it has ended with '{}', and a second one, which "
@@ -77,7 +71,7 @@ sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
   sim::RunSpec first = spec;
   if (repeated != nullptr && repeated->empty()) first.waits_for_recovery = false;
   sim::RunResult result = run_shared ? run_shared(first) : run(first);
-  if (!result.violation || (repeated != nullptr && is_known(spec, result))) return result;
+  if (!result.violation || (repeated != nullptr && result.is_known())) return result;
   if (repeated == nullptr || (*repeated)[fingerprint(result)] < kRepeatCountMax) {
     result = repeated_result(spec, std::move(result), run);
     if (repeated != nullptr && result.violation) ++(*repeated)[fingerprint(result)];
@@ -154,7 +148,7 @@ Trial try_without_faults(const SweepOptions& options) {
                sim::activity_text(trial.activity));
     std::fflush(stdout);
   }
-  if (result.is_ok() || is_known(spec, result)) {
+  if (result.is_ok() || result.is_known()) {
     if (const std::string names = sim::isolated_nodes_text(trial.activity); !names.empty()) {
       fmt::print(stderr,
                  "{}: warning: these nodes exchange nothing with the others, so they may not form "

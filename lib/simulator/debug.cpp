@@ -35,7 +35,7 @@ int debug_command(const SubjectChoice& choice, RunOptions run, const DebugOption
   sim::RunSpec spec;
   if (const std::string error = load_spec(choice, run, loaded, spec); !error.empty())
     return load_error(loaded, error);
-  if (!spec.subject.has_programs()) {
+  if (spec.subject.debug == nullptr) {
     return usage_error(fmt::format(
         "debug needs the programs of a cluster file. These nodes run inside the simulator, so use: "
         "gdb --args {} run --seed {}{}",

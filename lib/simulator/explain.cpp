@@ -21,7 +21,6 @@
 #include "lib/simulator/merge.h"
 #include "lib/simulator/output.h"
 #include "lib/simulator/sweep_summary.h"
-#include "sim/plan/failure_id.h"
 #include "sim/replay/explain.h"
 #include "sim/replay/export.h"
 #include "sim/replay/report.h"
@@ -69,7 +68,7 @@ std::string picture_of(const SubjectChoice& choice, const fs::path& capsule,
     return run_in_this_process(
         spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
           sim::apply_expectations(loaded.scenario, result);
-          if (!sim::is_expected_failure(fingerprint(*loaded.capsule), fingerprint(result))) {
+          if (!ends_as(result, fingerprint(*loaded.capsule))) {
             return kExitUndecided;
           }
           parent.write(

@@ -7,6 +7,7 @@
 #include <system_error>
 
 #include "core/text.h"
+#include "lib/simulator/supervisor.h"
 #include "sim/plan/declared.h"
 #include "sim/plan/failure_id.h"
 #include "sim/plan/levels.h"
@@ -120,37 +121,7 @@ std::string advice_text(const RunResult& result, const sim::Subject& subject,
     return "this is a limit of the simulator, and says nothing about the programs\n"
            "hint: --calls shows their last system calls\n";
   }
-  if (subject.has_programs()) {
-    // There is nothing to shrink in an error of the cluster file, or in an unmet expectation.
-    if (result.violation && exit_code(result) == kExitViolation &&
-        result.violation->oracle != sim::Oracle::kExpectation) {
-      const std::string* known = known_as(subject.known_failures, *result.violation);
-      return fmt::format("{} {}\n{}",
-                         known != nullptr ? "sweeps set this aside, because the cluster file has"
-                                          : "to set it aside in sweeps, add to the cluster file:",
-                         known_line(known != nullptr ? *known : fingerprint(result)),
-                         shrink_advice(result.seed, flags));
-    }
-    return "hint: --trace text shows what the programs print, and --calls their system calls\n";
-  }
-  if (result.violation) {
-    return fmt::format(
-        "next: `{0} shrink` makes this run small, and `{0} explain` shows what led to the "
-        "failure\n",
-        program_name());
-  }
-  const bool has_passed = result.is_ok() && result.reason.empty();
-  const std::string checked = fmt::format(
-      "checked: the nodes after every event, the answers to the clients{}{}\n",
-      result.liveness_excused ? "" : ", and the recovery from the faults",
-      result.answers.judged == 0
-          ? ""
-          : fmt::format(";\n         {} answers, in the last phase, also had to succeed",
-                        result.answers.judged));
-  return fmt::format(
-      "{}next: add --trace text to follow this run, or --parameters to see all its settings;\n"
-      "      `{} play` shows a run in your browser, and `{} sweep --seeds 1..1000` tries many\n",
-      has_passed ? checked : "", program_name(), program_name());
+  return supervisor_of(subject).wording().after_run(result, flags);
 }
 
 }  // namespace
@@ -244,12 +215,6 @@ std::string run_flags(const std::string& cluster, const std::string& scenario,
 
 std::string run_command_line(uint64_t seed, const std::string& flags) {
   return fmt::format("{} run --seed {}{}", program_name(), seed, flags);
-}
-
-std::string shrink_advice(uint64_t seed, const std::string& flags) {
-  return fmt::format(
-      "next: {0} shrink --seed {1}{2} --out story.txtpb\n      {0} explain story.txtpb\n",
-      program_name(), seed, flags);
 }
 
 std::string known_line(const std::string& text) {

@@ -67,9 +67,6 @@ std::string run_command_line(uint64_t seed, const std::string& flags);
 std::string run_flags(const std::string& cluster, const std::string& scenario,
                       const std::vector<std::string>& assignments);
 
-// Returns the commands that lead from a failing seed to its story.
-std::string shrink_advice(uint64_t seed, const std::string& flags);
-
 // Returns the line of a cluster file that sets aside the violations with this text.
 std::string known_line(const std::string& text);
 

@@ -20,14 +20,16 @@ void list_fields(auto& each, sim::RunResult& run) {
   each(run.verdict, run.reason, run.violation, run.seed, run.digest, run.checkpoints, run.marks,
        run.event_count, run.sim_time, run.test_begin, run.ops, run.notes, run.faults_fired,
        run.faults_coincided, run.excuses, run.answers, run.reached, run.remarks, run.inputs,
-       run.activity, run.work.requests, run.work.actions, run.work.faults, run.work.steps,
-       run.work.places, run.scene, run.properties, run.frames_corrupted, run.member_changes,
-       run.disk_losses, run.first_fault_event, run.record, run.cpu_ns, run.sharing_problem);
+       run.activity, run.work.requests, run.work.actions, run.work.faults, run.work.checks,
+       run.work.steps, run.work.places, run.scene, run.properties, run.frames_corrupted,
+       run.member_changes, run.disk_losses, run.first_fault_event, run.record, run.cpu_ns,
+       run.sharing_problem);
 }
 void list_fields(auto& each, sim::Scene& scene) { each(scene.at); }
 void list_fields(auto& each, sim::StepRow& row) { each(row.count, row.faults); }
 void list_fields(auto& each, sim::Violation& found) {
-  each(found.oracle, found.clause, found.message, found.event, found.requests, found.entry);
+  each(found.oracle, found.clause, found.message, found.event, found.requests, found.entry,
+       found.aliases, found.known_as, found.offered_text);
 }
 void list_fields(auto& each, sim::InvolvedRequest& request) {
   each(request.client, request.invoke_ns, request.return_ns, request.words);

@@ -87,11 +87,11 @@ int prepare_files(const RunOptions& options, RunSpec& spec) {
   const auto refuse = [](const std::string& flag) {
     return usage_error(flag + " needs the programs of a cluster file");
   };
-  if (!spec.subject.has_programs() && options.traces_calls) return refuse("--calls");
+  if (options.traces_calls && !spec.subject.run_flags.contains("--calls")) return refuse("--calls");
   for (const auto& [flag, path] :
        {std::pair("--files", options.files), {"--cores", options.cores}}) {
     if (path.empty()) continue;
-    if (!spec.subject.has_programs()) return refuse(flag);
+    if (!spec.subject.run_flags.contains(flag)) return refuse(flag);
     std::error_code error;
     std::filesystem::create_directories(path, error);
     if (!error && std::filesystem::is_empty(path, error)) continue;
@@ -178,7 +178,7 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
   const std::string error = load_spec(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
   if (!options.history.empty() && !spec.subject.has_counters(spec.params) &&
-      !spec.subject.has_programs()) {
+      !spec.subject.run_flags.contains("--history")) {
     return usage_error(
         "--history works only with counters. To see the requests of this run, use --trace text");
   }

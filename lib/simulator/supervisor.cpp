@@ -45,6 +45,7 @@ class LinkedCode final : public Supervisor {
     return run_shared(spec);
   }
   Trial before_sweep(const SweepOptions& /*options*/) const override { return {}; }
+  const Wording& wording() const override { return kWordingForCode; }
 };
 
 class EmulatedPrograms final : public Supervisor {
@@ -69,6 +70,7 @@ class EmulatedPrograms final : public Supervisor {
   Trial before_sweep(const SweepOptions& options) const override {
     return try_without_faults(options);
   }
+  const Wording& wording() const override { return kWordingForPrograms; }
 };
 
 }  // namespace
@@ -85,8 +87,8 @@ RunResult Supervisor::death(int status) const {
 const Supervisor& supervisor_of(const sim::Subject& subject) {
   static const LinkedCode linked;
   static const EmulatedPrograms emulated;
-  if (subject.has_programs()) return emulated;
-  return linked;
+  if (subject.cluster_file.empty()) return linked;
+  return emulated;
 }
 
 RunResult unsupported_run(std::string reason) {

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "lib/simulator/confirm.h"
+#include "lib/simulator/wording.h"
 #include "sim/world/world.h"
 
 namespace tally::tools {
@@ -47,6 +48,8 @@ class Supervisor {
                                    const RunForResult& run_shared,
                                    RepeatCounts* repeated) const = 0;
   virtual Trial before_sweep(const SweepOptions& options) const = 0;
+
+  virtual const Wording& wording() const = 0;
 };
 
 const Supervisor& supervisor_of(const sim::Subject& subject);

@@ -105,9 +105,8 @@ class Sweep {
 
   void add_result(const RunResult& result) {
     ++record_.seed_count;
-    const std::string* known =
-        result.violation ? known_as(options_.subject.known_failures, *result.violation) : nullptr;
-    ++(known != nullptr ? record_.known[*known] : record_.verdicts[result.verdict]);
+    ++(result.is_known() ? record_.known[result.violation->known_as]
+                         : record_.verdicts[result.verdict]);
     add_work(result.work, record_.work);
     digest_sum_ += result.digest;
     record_.event_count += result.event_count;
@@ -124,7 +123,7 @@ class Sweep {
       add_property(property, record_.properties);
     for (const auto& [first, second] : result.faults_coincided)
       ++record_.coincided[sim::fault_name(first) + "+" + sim::fault_name(second)];
-    if (!result.is_ok() && known == nullptr) add_failure(result);
+    if (!result.is_ok() && !result.is_known()) add_failure(result);
   }
 
   void add_failure(const RunResult& result) {
@@ -152,8 +151,7 @@ class Sweep {
       fmt::print("seed {}: {}: {}{}\n  commit {}{}\n  replay: {}\n", run.seed,
                  to_string(run.verdict), result.violation ? run.kind + "\n  " : "", run.message,
                  commit_id(), level_text(spec), run.replay);
-      if (result.violation && options_.subject.has_programs())
-        fmt::print("  to set it aside: {}\n", known_line(run.kind));
+      if (result.violation) fmt::print("{}", wording_.after_violation(*result.violation));
     }
     std::fflush(stdout);
     if (options_.out_directory.empty() || !has_spec) return;
@@ -210,9 +208,8 @@ class Sweep {
   void print_summary() const {
     const uint64_t cpu_ms = std::max<uint64_t>(1, record_.cpu_ns / 1'000'000);
     const std::string wall_ms = with_commas(record_.wall_ns / 1'000'000);
-    const bool has_programs = options_.subject.has_programs();
-    fmt::print("{}", verdicts_text(record_, has_programs));
-    if (has_programs) {
+    fmt::print("{}", verdicts_text(record_, wording_.expects_unsupported));
+    if (!wording_.counts_events) {
       fmt::print("{} simulated seconds in {} ms, with {} ms of CPU time\n",
                  with_commas(sim_ms_ / 1000), wall_ms, with_commas(cpu_ms));
     } else {
@@ -230,8 +227,8 @@ class Sweep {
     fmt::print("{}", checks_text(record_));
     // After an early stop, the list would be long, and would only distract from the violation.
     if (!has_stopped_early()) fmt::print("{}{}", untested_text(record_), coverage_.gaps_text());
-    if (has_programs && has_violation() && options_.shrink_ns == 0) {
-      fmt::print("{}", shrink_advice(first_violation, flags_));
+    if (has_violation() && options_.shrink_ns == 0) {
+      fmt::print("{}", wording_.after_sweep(first_violation, flags_));
     }
     std::fflush(stdout);
   }
@@ -275,6 +272,7 @@ class Sweep {
   }
 
   const SweepOptions& options_;
+  const Wording& wording_ = supervisor_of(options_.subject).wording();
   const std::string flags_ =
       run_flags(options_.choice.cluster_file, options_.scenario_name, options_.assignments);
   const WallClock::time_point began_ = WallClock::now();

@@ -251,13 +251,7 @@ function legend() {
       key("card", "down", "down"),
       key("fault", "fault"),
     ]),
-    element("p", run.has_programs ? programLegend(key) : [
-      "Log below each node: ",
-      key("log", "written"),
-      key("durable", "durable"),
-      key("committed", "committed", "line"),
-      key("applied", "applied", "line"),
-    ]),
+    element("p", chartKind.legend(key)),
     element("p", [
       "Clients: ",
       key("add", "change", "bar"),
@@ -335,7 +329,7 @@ function thingAt(x, y) {
     (one, i) => i < run.nodes && y >= one.top && y <= one.bottom + chart + 4,
   );
   if (index < 0) return null;
-  const inStrip = run.has_programs && programThingAt(index, x, y);
+  const inStrip = chartKind.thingAt(index, x, y);
   if (inStrip) return inStrip;
   const state = statesOf[index][firstWhere(statesOf[index], (one) => one.at > at) - 1];
   if (!state) return null;

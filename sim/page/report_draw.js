@@ -35,7 +35,7 @@ function resize() {
   gap = 24;
   const free = Math.floor((height - placeRows()) / run.nodes);
   if (free < 0) gap = Math.max(gap + free, 12);
-  chart = Math.max(chart + Math.min(free + 24 - gap, 50), CHART_SQUEEZED);
+  chart = Math.max(chart + Math.min(free + 24 - gap, 50), chartKind.squeezedHeight);
   contentHeight = placeRows();
   // The canvas is only as large as the visible part of the picture. If the rows need more space
   // than that, the empty element `below` makes the picture scroll.
@@ -51,8 +51,7 @@ function draw() {
   pen.font = "12px system-ui, 'Segoe UI', Roboto, 'DejaVu Sans', sans-serif";
   pen.textBaseline = "middle";
   drawFaultedRows();
-  if (run.has_log) drawCharts();
-  if (run.has_programs) drawPrograms();
+  chartKind.draw();
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
   drawOperations();
@@ -539,23 +538,24 @@ function drawNames() {
   endpointRows.forEach((row, endpoint) => {
     if (row.bottom < row.top) return;
     write(nameOf(endpoint), row.top + (endpoint < run.nodes ? BAND : ROW - 4) / 2, colour("ink"));
-    if (endpoint >= run.nodes || !(run.has_log || run.has_programs)) return;
+    if (endpoint >= run.nodes) return;
     pen.save();
     pen.font = "10px system-ui, 'DejaVu Sans', sans-serif";
-    if (run.has_programs) {
-      for (const [name, { top, size }] of Object.entries(stripsOf(endpoint))) {
-        write(name, top + size / 2, colour("soft"));
-      }
-    } else if (chart < CHART_MIN) {
-      write(`${chartRange.low}..${chartRange.high}`, row.bottom + 2 + chart / 2, colour("soft"));
-    } else {
-      write(`${chartRange.high}`, row.bottom + 6, colour("soft"));
-      write("log index", row.bottom + 4 + chart / 2, colour("soft"));
-      write(`${chartRange.low}`, row.bottom + chart + 2, colour("soft"));
-    }
+    chartKind.label(endpoint, (text, y) => write(text, y, colour("soft")));
     pen.restore();
   });
   pen.textAlign = "left";
+}
+
+function labelChart(node, write) {
+  const { bottom } = endpointRows[node];
+  if (chart < CHART_MIN) {
+    write(`${chartRange.low}..${chartRange.high}`, bottom + 2 + chart / 2);
+    return;
+  }
+  write(`${chartRange.high}`, bottom + 6);
+  write("log index", bottom + 4 + chart / 2);
+  write(`${chartRange.low}`, bottom + chart + 2);
 }
 
 function drawAxis() {

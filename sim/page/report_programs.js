@@ -146,3 +146,13 @@ function programLegend(key) {
     key("log-edge", "not synced"),
   ];
 }
+
+chartKind = {
+  squeezedHeight: CHART_MIN,
+  draw: drawPrograms,
+  label(node, write) {
+    for (const [name, { top, size }] of Object.entries(stripsOf(node))) write(name, top + size / 2);
+  },
+  legend: programLegend,
+  thingAt: programThingAt,
+};

@@ -229,7 +229,20 @@ const BAND = 20; // the height of the bar that shows the role of a node
 const ROW = 22; // the height of a row of client operations
 const left = 76; // where the picture begins; the names are on the left of it
 const CHART_MIN = 34;
-const CHART_SQUEEZED = run.has_programs ? CHART_MIN : 12; // if the rows would not fit into the window otherwise
+// What is shown below each node: its log, unless report_programs.js replaces this.
+let chartKind = {
+  squeezedHeight: 12, // if the rows would not fit into the window otherwise
+  draw: () => run.has_log && drawCharts(),
+  label: (node, write) => run.has_log && labelChart(node, write),
+  legend: (key) => [
+    "Log below each node: ",
+    key("log", "written"),
+    key("durable", "durable"),
+    key("committed", "committed", "line"),
+    key("applied", "applied", "line"),
+  ],
+  thingAt: () => null,
+};
 let gap = 24; // between a node's chart and the next row
 let chart = CHART_MIN; // the height of the chart of a node's log; it grows with the window
 let width = 0;

@@ -58,7 +58,7 @@ struct Subject {
   std::function<std::unique_ptr<Cluster>(const RunEnv&)> make_cluster = {};
   Requests requests = {};
   std::shared_ptr<const Planner> planner = {};
-  ProgramForks forks = {};      // only if has_programs()
+  ProgramForks forks = {};      // only for a cluster file
   uint64_t seeds_per_boot = 1;  // so many consecutive seeds can share their beginning
 
   // ---- What it has. Nothing else is drawn, shown, or accepted from --set.
@@ -72,12 +72,14 @@ struct Subject {
   std::vector<NoteKind> notes = {};
   bool infers_notes = false;    // from the status of its nodes, whose fields are optional
   bool has_wall_clock = false;  // which CLOCK_JUMP can also set back
+  // Those of --calls, --cores, --files and --history that all its runs take.
+  std::set<std::string> run_flags = {};
 
   // ---- Verdicts
 
   // What a sweep must find in RunResult::reached.
   std::vector<std::string> required_states = {};
-  // A violation whose fingerprint contains one of these texts does not fail a sweep.
+  // All texts that Violation::known_as can have.
   std::vector<std::string> known_failures = {};
   // The absolute path of the file that describes this subject, or "" if it is built in.
   std::string cluster_file = {};
@@ -90,14 +92,12 @@ struct Subject {
   Duration shrink_time = std::chrono::minutes(1);  // unless the user gives another
   // See outline_of() in sim/replay/explain.h.
   Outline (*outline)(const RunResult&, const Story&, size_t line_count_max) = nullptr;
-  DebuggerExit (*debug)(const DebuggedRun&) = nullptr;  // only if has_programs()
+  DebuggerExit (*debug)(const DebuggedRun&) = nullptr;  // null: gdb can run the simulator itself
 
   bool reports(NoteKind note) const { return std::ranges::count(notes, note) > 0; }
   bool has_counters(const Params& params) const {
     return requests.has_counters && !params.workload().map() && !params.workload().records();
   }
-  // True if the nodes are real processes on an emulated Linux.
-  bool has_programs() const { return !cluster_file.empty(); }
 };
 
 // Why a cluster file gives no Subject.

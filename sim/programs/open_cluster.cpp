@@ -3,12 +3,13 @@
 #include <memory>
 
 #include "sim/process/debugger/debugger.h"
-#include "sim/programs/cluster_file.h"
-#include "sim/programs/containers.h"
+#include "sim/programs/config/cluster_file.h"
+#include "sim/programs/config/containers.h"
 #include "sim/programs/process_cluster.h"
-#include "sim/programs/program_planner.h"
-#include "sim/programs/program_story.h"
-#include "sim/programs/shrink_programs.h"
+#include "sim/programs/search/program_planner.h"
+#include "sim/programs/search/shrink_programs.h"
+#include "sim/programs/story/program_story.h"
+#include "sim/workload/counters.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {
@@ -27,8 +28,11 @@ std::optional<ClusterError> open_cluster(const std::string& path, Subject& subje
   subject.make_cluster = [setup](const RunEnv& run) {
     return std::make_unique<ProcessCluster>(*setup, run);
   };
-  subject.requests = requests_of(*setup);
-  subject.known_failures = setup->known_failures;
+  // Free clients ask the workload for nothing, so any will do.
+  const bool needs_any = setup->has_free_clients && setup->model->row().sequential == nullptr;
+  subject.requests = needs_any ? counter_requests() : setup->model->requests();
+  subject.run_flags = {"--calls", "--cores", "--files", "--history"};
+  subject.known_failures = setup->allowances.known;
   subject.warnings = {setup->warnings.begin(), setup->warnings.end()};
   subject.forks = {fork_with_machines, fork_without_machines, running_programs_cpu_time};
   subject.seeds_per_boot = kSeedsPerBoot;

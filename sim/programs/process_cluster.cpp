@@ -17,19 +17,22 @@ namespace tally::sim {
 
 ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
     : Cluster(run),
+      findings_(setup.allowances, history_, [this] { return run_.faults.first_fired_at(); }),
       programs_{.setup = setup,
                 .spec = run.spec,
                 .env = run.hosts,
                 .tracing = run.tracing,
-                .faults = run.faults} {
+                .faults = run.faults,
+                .findings = findings_} {
   CHECK(run.hosts.params.nodes() == std::ssize(setup.nodes));
   if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
   for (uint32_t number = 0; number < programs_.node_count(); ++number) {
     all_hosts_.push_back(
-        nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, number)).get());
+        nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, records_, number)).get());
   }
-  clients_ = setup.has_free_clients ? make_free_clients(programs_, run.clients)
-                                    : make_driven_clients(programs_, run.clients, run.workload);
+  clients_ = setup.has_free_clients
+                 ? make_free_clients(programs_, run.clients, history_)
+                 : make_driven_clients(programs_, run.clients, run.workload, history_);
 }
 
 void ProcessCluster::after_step(Host& host) {
@@ -44,7 +47,7 @@ void ProcessCluster::after_step(Host& host) {
   if (node.disk().io_error_count() > 0) run_.faults.count_failed_sync(node);
   if (!run_.narrator.is_enabled()) return;
   run_.narrator.step(programs_.now(), node, node.step_effects(), node.last_notes(),
-                     /*always=*/programs_.oracles.violation().has_value());
+                     /*always=*/findings_.failure().has_value());
 }
 
 void ProcessCluster::record(Digest& digest) {
@@ -121,7 +124,7 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
       }
     }
     // The built-in clients have no programs.
-    return count + (fault.clients() ? programs_.history.size() : 0);
+    return count + (fault.clients() ? history_.size() : 0);
   }
   for (const uint32_t number : targets) {
     const ProcessHost& node = *nodes_[number];
@@ -144,10 +147,10 @@ bool ProcessCluster::may_damage(const Host& host) {
       run_.spec.params.faults().damage_majority() > 0) {
     return true;
   }
-  programs_.oracles.excuse(excuse::kDamageSparesQuorum,
-                           fmt::format("the disk of n{} is spared, because {}", host.id().value(),
-                                       replaces ? "members are replaced one at a time"
-                                                : "damage hits only a minority of the nodes"));
+  findings_.oracles().excuse(excuse::kDamageSparesQuorum,
+                             fmt::format("the disk of n{} is spared, because {}", host.id().value(),
+                                         replaces ? "members are replaced one at a time"
+                                                  : "damage hits only a minority of the nodes"));
   return false;
 }
 
@@ -168,7 +171,7 @@ bool ProcessCluster::is_left_out(const ProcessHost& node) const {
 
 // Returns true if the run ends because this node has ended, or does not come up.
 bool ProcessCluster::has_failed(const ProcessHost& node) const {
-  const std::optional<Violation>& violation = programs_.oracles.violation();
+  const std::optional<Finding>& violation = findings_.failure();
   if (!violation) return false;
   if (violation->oracle == Oracle::kProcess) return node.program().machine().exit().has_value();
   return (violation->oracle == Oracle::kSetup || violation->oracle == Oracle::kLiveness) &&
@@ -196,7 +199,7 @@ void ProcessCluster::report_lacks() {
       missed.insert(json_string(lack));
       return true;
     }
-    programs_.remarks["the simulator lacks " + lack + ", which the file calls harmless"] += count;
+    findings_.remark("the simulator lacks " + lack + ", which the file calls harmless", count);
     return false;
   };
   for (const Program* program : programs_.all) {
@@ -218,8 +221,8 @@ void ProcessCluster::report_lacks() {
       insistent += fmt::format(" n{} keeps asking, and never works.", node->id().value());
   }
   if (missed.empty()) return;
-  const std::optional<Violation>& violation = programs_.oracles.violation();
-  programs_.oracles.give_up(fmt::format(
+  const std::optional<Finding>& violation = findings_.failure();
+  findings_.give_up(fmt::format(
       "the simulator lacks {}.{} If the programs can do without, list that as harmless_lacks in "
       "the cluster file{}",
       fmt::join(missed, ", "), insistent,
@@ -229,41 +232,43 @@ void ProcessCluster::report_lacks() {
 void ProcessCluster::count_work() {
   const std::vector<uint64_t>& fired = run_.faults.fired();
   for (const auto& [kind, at] : run_.faults.first_fired_at()) {
-    programs_.work.faults[fault_name(kind)].good = fired[static_cast<size_t>(kind)];
+    run_.result.work.faults[fault_name(kind)].good = fired[static_cast<size_t>(kind)];
   }
   for (const auto& [kind, count] : run_.faults.unfelt())
-    programs_.work.faults[fault_name(kind)].bad = count;
+    run_.result.work.faults[fault_name(kind)].bad = count;
   for (const auto& [name, command] : programs_.setup.nodes.front().actions)
-    programs_.work.actions[printable(name)];
+    run_.result.work.actions[printable(name)];
   for (const auto& node : nodes_) {
+    for (const auto& [name, attempts] : node->action_counts())
+      run_.result.work.actions[name].add(attempts);
     for (const auto& [place, count] : node->program().machine().delay_counts())
-      programs_.work.places[fmt::format("{}+{:#x}", printable(place.file), place.address)] += count;
+      run_.result.work.places[fmt::format("{}+{:#x}", printable(place.file), place.address)] +=
+          count;
   }
-  run_.result.work = programs_.work;
 }
 
 void ProcessCluster::add_remarks() {
   for (const auto& node : nodes_) {
     if (phase_ < Phase::kLastWork || node->program().launch().probe || !node->has_fallen_silent())
       continue;
-    ++programs_.remarks[fmt::format(
+    findings_.remark(fmt::format(
         "n{} has served, but not since its last start, although it was asked; give it a probe",
-        node->id().value())];
+        node->id().value()));
   }
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
-  if (programs_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
-    ++programs_.remarks["no line of any log contains the text of leads_when"];
+  if (records_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
+    findings_.remark("no line of any log contains the text of leads_when");
   }
   for (const Program* program : programs_.all) {
     if (!program->machine().is_restless()) continue;
-    ++programs_.remarks[to_string(programs_.who(program->number())) +
-                        " mostly polls or spins, which makes runs slow; let it wait or sleep if it "
-                        "has an option for that"];
+    findings_.remark(to_string(programs_.who(program->number())) +
+                     " mostly polls or spins, which makes runs slow; let it wait or sleep if it "
+                     "has an option for that");
   }
   const ClusterSetup& setup = programs_.setup;
   const bool clients_judge = setup.has_free_clients && !setup.clients.empty();
-  if (setup.model == nullptr && !setup.check && !clients_judge && programs_.properties.empty()) {
-    ++programs_.remarks["there is no model, check or assertion, so no answer is judged"];
+  if (!setup.has_judge() && !setup.check && !clients_judge && programs_.sdk.properties.empty()) {
+    findings_.remark("there is no model, check or assertion, so no answer is judged");
   }
 }
 
@@ -272,20 +277,17 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   programs_.reads_half_lines = true;
   for (Program* program : programs_.all) program->machine().flush_lines();
   programs_.reads_half_lines = false;
-  // Until now, a second violation was most likely a consequence of the first.
-  programs_.oracles.set_known_failures(programs_.setup.known_failures);
+  findings_.end_run();
   for (const auto& node : nodes_) node->finish();
   clients_->judge(result, run_.story);
-  if (result.is_ok() && !programs_.doubt.empty())
-    result.set_verdict(RunResult::Verdict::kUndecided, programs_.doubt);
-  if (result.is_ok() && !programs_.missed_delay.empty())
-    result.set_verdict(RunResult::Verdict::kVacuous, programs_.missed_delay);
-  if (!programs_.oracles.limit()) check_if_vacuous(!programs_.setup.has_free_clients);
+  findings_.conclude(result);
+  if (!findings_.oracles().limit()) check_if_vacuous(!programs_.setup.has_free_clients);
   report_lacks();
   add_remarks();
   count_work();
-  for (const auto& [key, property] : programs_.properties) result.properties.push_back(property);
-  result.remarks = programs_.remarks;
+  for (const auto& [key, property] : programs_.sdk.properties)
+    result.properties.push_back(property);
+  result.remarks = findings_.remarks();
   for (const Program* program : programs_.all) program->recorder().add_to(result);
   result.inputs["the cluster file"] = programs_.setup.hash;
   for (const auto& [path, image] : programs_.setup.images) {
@@ -293,7 +295,8 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   }
   for (const Program* program : programs_.all) result.inputs.merge(program->machine().inputs());
   if (run_.spec.record)
-    result.record.mutable_delay()->Add(programs_.delays.begin(), programs_.delays.end());
+    result.record.mutable_delay()->Add(records_.delays.singles.begin(),
+                                       records_.delays.singles.end());
   result.cores = programs_.cores;
   result.scene = find_scene();
 }

@@ -6,10 +6,11 @@
 #include <string>
 #include <vector>
 
-#include "sim/programs/errand.h"
-#include "sim/programs/process_host.h"
-#include "sim/programs/program_clients.h"
-#include "sim/programs/programs.h"
+#include "sim/programs/clients/client_alarm.h"
+#include "sim/programs/clients/program_clients.h"
+#include "sim/programs/machines/errand.h"
+#include "sim/programs/machines/program.h"
+#include "sim/programs/nodes/process_host.h"
 #include "sim/world/cluster.h"
 
 namespace tally::sim {
@@ -21,14 +22,14 @@ class ProcessCluster final : public Cluster {
   ~ProcessCluster() override { programs_.narrator = nullptr; }
 
   // The class Cluster explains the following functions.
-  Oracles& oracles() override { return programs_.oracles; }
+  Oracles& oracles() override { return findings_.oracles(); }
   void start() override;
   void on_event(const Event& event) override;
   void after_step(Host& host) override;
   void record(Digest& digest) override;
   void after_event() override;
   // The emulation may be at fault, so this says nothing about the programs.
-  void on_breakdown(const std::string& why) override { programs_.oracles.give_up(why); }
+  void on_breakdown(const std::string& why) override { findings_.give_up(why); }
   void finish(Digest& digest) override;
   std::string follow_up(const std::function<bool()>& step) override;
   std::string save_files(const std::string& directory) override;
@@ -76,7 +77,7 @@ class ProcessCluster final : public Cluster {
   void write_cores_if_due();
   std::optional<Scene> find_scene() const;
   Scene scene_of_hang() const;
-  Scene scene_of_answers(const Violation& violation) const;
+  Scene scene_of_answers(const Finding& finding) const;
 
   bool is_left_out(const ProcessHost& node) const;
   bool has_failed(const ProcessHost& node) const;
@@ -85,7 +86,10 @@ class ProcessCluster final : public Cluster {
   void add_remarks();
   void count_work();
 
+  CallHistory history_;
+  Findings findings_;
   Programs programs_;
+  NodeRecords records_;
   std::vector<std::unique_ptr<ProcessHost>> nodes_;
   std::unique_ptr<ProgramClients> clients_;
   Phase phase_ = Phase::kPrepare;

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "core/check.h"
-#include "sim/plan/failure_id.h"
 #include "sim/plan/planner.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/world/fault_runner.h"
@@ -61,9 +60,9 @@ bool ProcessCluster::is_complete() const {
 // has decided on one.
 VirtualTime ProcessCluster::settled_at() const {
   const ClusterSetup& setup = programs_.setup;
-  if (!has_stages(run_.spec.params) || setup.shows_readiness() || programs_.is_setup_complete)
+  if (!has_stages(run_.spec.params) || setup.shows_readiness() || programs_.sdk.is_setup_complete)
     return entered_at_;
-  const bool waits = programs_.has_seen_sdk && !setup.has_given_start_time;
+  const bool waits = programs_.sdk.is_used && !setup.has_given_start_time;
   return entered_at_ + setup.starts_within + (waits ? setup.recovers_within : ms(0));
 }
 
@@ -118,9 +117,9 @@ void ProcessCluster::enter(Phase phase) {
       deadline_ = now;
       if (!has_stages(run_.spec.params)) break;
       if (now - last_entered_at >= setup.starts_within + setup.recovers_within) {
-        ++programs_.remarks
-              ["the boot has waited in vain for setup_complete; give ready_when or "
-               "starts_within_ms"];
+        findings_.remark(
+            "the boot has waited in vain for setup_complete; give ready_when or "
+            "starts_within_ms");
       }
       deadline_ += setup.election_timeout / 10;
       clients_->boot();
@@ -228,20 +227,20 @@ void ProcessCluster::on_deadline() {
   const auto first = std::ranges::find_if(nodes_, [&](const auto& one) { return waits_for(*one); });
   const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (phase_ == Phase::kRejoin) {
-    return programs_.oracles.violate(
-        Oracle::kLiveness, with_symptom("a healed node does not work again", symptom),
-        fmt::format("{} ms (recovers_within_ms) after the last fault, {}",
-                    setup.recovers_within / ms(1), why));
+    return findings_.report({Oracle::kLiveness,
+                             "a healed node does not work again",
+                             fmt::format("{} ms (recovers_within_ms) after the last fault, {}",
+                                         setup.recovers_within / ms(1), why),
+                             {},
+                             symptom});
   }
   why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
                     (setup.starts_within + setup.recovers_within) / ms(1), why);
   if (run_.faults.has_begun()) {
-    return programs_.oracles.violate(
-        Oracle::kLiveness, with_symptom("faults in its first start stop the cluster", symptom),
-        why);
+    return findings_.report(
+        {Oracle::kLiveness, "faults in its first start stop the cluster", why, {}, symptom});
   }
-  programs_.oracles.violate(Oracle::kSetup,
-                            with_symptom("the set-up of the cluster file fails", symptom), why);
+  findings_.report({Oracle::kSetup, "the set-up of the cluster file fails", why, {}, symptom});
 }
 
 // Says what the phase still waits for. Nodes with the same complaint are named together.

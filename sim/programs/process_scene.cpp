@@ -2,7 +2,6 @@
 #include <algorithm>
 
 #include "sim/programs/process_cluster.h"
-#include "sim/replay/explain.h"
 
 namespace tally::sim {
 namespace {
@@ -45,7 +44,7 @@ Scene ProcessCluster::scene_of_hang() const {
   if (setup_ && setup_machine_) waiting.push_back(&*setup_machine_);
   const bool knows_who =
       std::ranges::any_of(nodes_, [&](const auto& one) { return waits_for(*one); });
-  if (!knows_who && !programs_.history.empty()) scene.node = programs_.history.back().node;
+  if (!knows_who && !history_.empty()) scene.node = history_.back().node;
   for (const auto& node : nodes_) {
     if (knows_who && !waits_for(*node)) continue;
     waiting.push_back(&node->program());
@@ -56,19 +55,12 @@ Scene ProcessCluster::scene_of_hang() const {
 }
 
 // A wrong answer has happened when the last of the requests that show it has ended.
-Scene ProcessCluster::scene_of_answers(const Violation& violation) const {
-  RunResult judged;
-  judged.history = run_.result.history;
-  judged.set_violation(violation);
-  const std::vector<InvolvedRequest> involved = involved_requests(judged);
-  Scene scene{involved.empty() ? programs_.now() : VirtualTime()};
-  for (const InvolvedRequest& one : involved) {
-    const VirtualTime at{Duration(one.return_ns.value_or(one.invoke_ns))};
-    if (at < scene.at) continue;
-    scene = {at};
-    for (const ClientCall& call : programs_.history) {
-      if (call.client == one.client && call.invoke_time == one.invoke_ns) scene.node = call.node;
-    }
+Scene ProcessCluster::scene_of_answers(const Finding& finding) const {
+  Scene scene{finding.calls.empty() ? programs_.now() : VirtualTime()};
+  for (const size_t index : finding.calls) {
+    const ClientCall& call = history_[index];
+    const VirtualTime at{Duration(call.return_time.value_or(call.invoke_time))};
+    if (at >= scene.at) scene = {at, call.node};
   }
   return scene;
 }
@@ -80,15 +72,14 @@ std::optional<Scene> ProcessCluster::find_scene() const {
                  .node = node->number(),
                  .stacks = stacks_of(programs_, {&node->program()})};
   }
-  const std::optional<Violation>& violation = programs_.oracles.violation();
+  const std::optional<Finding>& violation = findings_.failure();
   if (!violation) return std::nullopt;
   const bool is_hang =
       violation->oracle == Oracle::kLiveness || violation->oracle == Oracle::kSetup;
-  const auto known = programs_.scenes.find(violation->clause);
-  Scene scene = known != programs_.scenes.end() ? known->second
-                : is_hang                       ? scene_of_hang()
-                                                : scene_of_answers(*violation);
-  const std::vector<Stack>& delayed = programs_.delayed_stacks;
+  Scene scene = violation->scene ? *violation->scene
+                : is_hang        ? scene_of_hang()
+                                 : scene_of_answers(*violation);
+  const std::vector<Stack>& delayed = records_.delays.stacks;
   if (delayed.size() <= kShownDelaysMax)
     scene.stacks.insert(scene.stacks.begin(), delayed.begin(), delayed.end());
   return scene;

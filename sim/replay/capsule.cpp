@@ -273,7 +273,7 @@ ReplayOutcome judge_replay(const Capsule& capsule, const RunResult& result,
                            Divergence& divergence) {
   divergence = Divergence{};
   if (capsule.has_digest()) divergence = find_divergence(trail_of(capsule), trail_of(result));
-  if (is_expected_failure(fingerprint(capsule), fingerprint(result))) {
+  if (ends_as(result, fingerprint(capsule))) {
     return ReplayOutcome::kReproduced;
   }
   // The replay did not repeat the recorded failure, but it did not pass either. It found a

@@ -11,7 +11,6 @@
 //   first, last        the events that the page contains: see kEventCountMax
 //   nodes, clients     how many there are
 //   has_log            false if the nodes show neither terms nor logs
-//   has_programs       true if the nodes are real programs
 //   patterns           the patterns of all texts. Below, TEXT stands for a text in the short form
 //                      that the class TextCompressor writes.
 //   messages           [event, at, how long it took, from, to, type, fate, TEXT]: see
@@ -135,8 +134,7 @@ class Report {
                           {"last", last_event_},
                           {"nodes", spec_.params.nodes()},
                           {"clients", spec_.params.workload().clients() + 1},
-                          {"has_log", spec_.subject.reports(NoteKind::committed)},
-                          {"has_programs", !result_.programs.empty()}});
+                          {"has_log", spec_.subject.reports(NoteKind::committed)}});
     append_rows("messages", visible_rows(story_.messages()), [this](const Story::Message& message) {
       append_moment(message.event, message.at);
       append(us_of(message.at) - us_of(message.sent_at), number_of(message.from),
@@ -347,9 +345,10 @@ class Report {
     std::sort(culprits.begin(), culprits.end());
     size_t position = 0;
     append_rows("operations", result_.history, [&](const Operation& operation) {
-      const bool is_culprit = std::binary_search(culprits.begin(), culprits.end(), position++);
+      const bool is_marked = std::binary_search(culprits.begin(), culprits.end(), position++) ||
+                             is_culprit(operation.client, operation.invoke_ns);
       append(operation.client, operation.invoke_ns / 1000,
-             operation.return_ns ? *operation.return_ns / 1000 : -1, is_culprit ? 1 : 0);
+             operation.return_ns ? *operation.return_ns / 1000 : -1, is_marked ? 1 : 0);
       texts_.append(fmt::format("{}\t{}\t{} {} of {}", checker_html::class_of(operation),
                                 checker_html::label_of(operation), owner_of(operation.client),
                                 operation.kind == Operation::Kind::kGet ? "get" : "increment",
@@ -363,7 +362,7 @@ class Report {
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append(request.lane, request.begin_ns / 1000, request.end_ns ? *request.end_ns / 1000 : -1,
-             is_culprit(request) ? 1 : 0);
+             is_culprit(request.lane, request.begin_ns) ? 1 : 0);
       Operation operation;
       operation.kind = request.is_read ? Operation::Kind::kGet : Operation::Kind::kAdd;
       operation.status = request.status;
@@ -380,11 +379,11 @@ class Report {
     });
   }
 
-  bool is_culprit(const Story::Request& request) const {
+  bool is_culprit(uint64_t lane, int64_t begin_ns) const {
     if (!result_.violation) return false;
     const std::vector<InvolvedRequest>& involved = result_.violation->requests;
     return std::any_of(involved.begin(), involved.end(), [&](const InvolvedRequest& one) {
-      return one.client == client_of_lane(request.lane) && one.invoke_ns == request.begin_ns;
+      return one.client == client_of_lane(lane) && one.invoke_ns == begin_ns;
     });
   }
 
@@ -447,9 +446,10 @@ std::string report_html(const RunSpec& spec, const RunResult& result, const Stor
     page.insert(page.rfind("</header>"), html + "</pre></details>");
   }
   append_data("run", Report(spec, result, story).json(title, replay), page);
-  std::vector<std::string_view> scripts = {
-      "report_run.js", "report_view.js",     "report_draw.js",    "report_details.js",
-      "report_log.js", "report_programs.js", "report_controls.js"};
+  std::vector<std::string_view> scripts = {"report_run.js",  "report_view.js",
+                                           "report_draw.js", "report_details.js",
+                                           "report_log.js",  "report_controls.js"};
+  if (!result.programs.empty()) scripts.insert(scripts.end() - 1, "report_programs.js");
   if (is_debugger) {
     append_data("play", debugger, page);
     page += fmt::format("<style>\n{}</style>\n", page_file("play.css"));

@@ -441,10 +441,13 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
     expected_clause = expect.clause();
   }
   if (!expected_violation.empty()) {
-    const bool fired =
-        result.violation && result.violation->oracle == oracle_named(expected_violation) &&
-        (expected_clause.empty() ||
-         is_expected_failure(expected_violation, expected_clause, result.violation->clause));
+    const auto is_expected = [&](const std::string& clause) {
+      return is_expected_failure(expected_violation, expected_clause, clause);
+    };
+    const bool fired = result.violation &&
+                       result.violation->oracle == oracle_named(expected_violation) &&
+                       (expected_clause.empty() || is_expected(result.violation->clause) ||
+                        std::ranges::any_of(result.violation->aliases, is_expected));
     // Some scenarios break a rule on purpose, and expect the simulator to report this violation. If
     // the simulator did report it, mark the run as ok, and keep the details of the violation in
     // `reason`.

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 
-#include "sim/plan/failure_id.h"
 #include "sim/plan/plan.h"
 
 namespace tally::sim {
@@ -21,7 +20,7 @@ ShrinkResult Shrinker::run(const std::string& expected, const std::function<void
   if (!best_result_.violation) {
     result.error =
         fmt::format("the verdict of the run is {}, so there is no failure to shrink", found);
-  } else if (!expected.empty() && !is_expected_failure(expected, found)) {
+  } else if (!expected.empty() && !ends_as(best_result_, expected)) {
     result.error =
         fmt::format("the run fails with '{}', not with the expected '{}'", found, expected);
   }

@@ -19,6 +19,7 @@ struct ClientCall : Call {
   bool is_read = false;
   bool is_refused = false;            // by the state machine
   bool is_turned_away = false;        // `node` has replied, but has not executed it
+  bool follows_healing = false;       // it was sent when all faults were over
   std::optional<uint32_t> node = {};  // the number of the host, if it is known
   std::string error = {};             // why there is no result
   std::optional<size_t> watch = {};   // for a poll: the call that has opened its watch
@@ -35,6 +36,12 @@ struct ClientCall : Call {
   Operation::Status outcome() const;
 };
 using CallHistory = std::vector<ClientCall>;
+
+// What the checker says of some calls. Unless that is kOk, the reason is one line with the
+// culprits.
+CheckResult check_order_of(const CallHistory& history, const SequentialModel& model);
+// Says why the answers prove nothing, or returns "".
+std::string lack_of_answers_in(const CallHistory& history);
 
 // Reports a violation if the history is not linearizable, or changes the verdict if it proves
 // nothing.

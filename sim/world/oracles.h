@@ -50,14 +50,18 @@ struct Violation {
   std::vector<InvolvedRequest> requests = {};
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
+  // The rest is only for cluster files (sim/programs/findings/findings.h).
+  // Further clauses by which a scenario or a capsule may expect it, as those of earlier releases.
+  std::vector<std::string> aliases = {};
+  // The text of the line `known` that sets it aside in a sweep, or "".
+  std::string known_as = {};
+  // The text for such a line, or "" if any would hide other failures too.
+  std::string offered_text = {};
 };
 
 // Returns a label such as "election safety: two leaders in one term". Violations with equal labels
 // count as the same failure.
 std::string fingerprint(const Violation& violation);
-// Returns the first of `texts` that the fingerprint contains, or null.
-// "line 10" is not in "line 105".
-const std::string* known_as(const std::vector<std::string>& texts, const Violation& violation);
 
 // Counts the membership changes of a run by their outcome: committed, rolled back or abandoned.
 struct MemberChanges {
@@ -85,14 +89,11 @@ class Oracles {
 
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
-  // True if there is a violation that is not known (see Subject::known_failures).
-  bool has_new_violation() const { return violation_ && known_as(known_, *violation_) == nullptr; }
-  void set_known_failures(std::vector<std::string> texts) { known_ = std::move(texts); }
-  // Reports that a rule was broken. Only the first report of a run is kept, but a known one gives
-  // way to one that is new.
+  // Reports that a rule was broken. Only the first report of a run is kept.
   [[gnu::cold]] void violate(Oracle oracle, std::string_view clause, std::string message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
+  void replace_violation(Violation other) { violation_ = std::move(other); }
   // Ends the run with the verdict kUnsupported, even after a violation: the simulator has met a
   // limit of its own. `reason` names the limit. Only the first one is kept.
   void give_up(std::string_view reason);
@@ -122,7 +123,6 @@ class Oracles {
 
  private:
   std::optional<Violation> violation_;
-  std::vector<std::string> known_;
   std::optional<std::string> limit_;
   ExcuseCounts excuses_;
   std::function<void(const std::string&)> excuse_reader_;

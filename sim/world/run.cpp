@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "sim/plan/failure_id.h"
+
 namespace tally::sim {
 namespace {
 
@@ -35,6 +37,15 @@ std::optional<RunResult::Verdict> verdict_named(std::string_view name) {
 
 std::string fingerprint(const RunResult& result) {
   return result.violation ? fingerprint(*result.violation) : to_string(result.verdict);
+}
+
+bool ends_as(const RunResult& result, std::string_view expected) {
+  const auto is_expected = [&](const std::string& alias) {
+    return is_expected_failure(expected,
+                               fingerprint(Violation{result.violation->oracle, alias, {}}));
+  };
+  return is_expected_failure(expected, fingerprint(result)) ||
+         (result.violation && std::ranges::any_of(result.violation->aliases, is_expected));
 }
 
 }  // namespace tally::sim

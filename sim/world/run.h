@@ -192,6 +192,7 @@ struct RunResult {
 
   bool is_ok() const { return verdict == Verdict::kOk; }
   bool is_unsupported() const { return verdict == Verdict::kUnsupported; }
+  bool is_known() const { return violation && !violation->known_as.empty(); }
   bool violates(Oracle oracle) const { return violation && violation->oracle == oracle; }
   // These two replace the verdict.
   void set_violation(Violation found);
@@ -203,5 +204,7 @@ std::string to_string(RunResult::Verdict verdict);
 std::optional<RunResult::Verdict> verdict_named(std::string_view name);
 // Returns the fingerprint of the violation, or else the name of the verdict.
 std::string fingerprint(const RunResult& result);
+// Returns true if the run has ended as this fingerprint says, which any release may have made.
+bool ends_as(const RunResult& result, std::string_view expected);
 
 }  // namespace tally::sim

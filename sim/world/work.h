@@ -31,6 +31,8 @@ struct Work {
   AttemptsByName requests;  // that began before healing: answered, failed, unknown
   AttemptsByName actions;   // succeeded, failed, interrupted
   AttemptsByName faults;    // that began: with an effect, without
+  // What the model needs to see before healing: how often it has, and the attempts that gave none.
+  AttemptsByName checks;
   StepTable steps;
   // The places at which threads were seen to synchronise, and how often one was delayed there.
   std::map<std::string, uint64_t> places;

@@ -75,8 +75,7 @@ RunResult World::run() {
   running_event_ = 0;
   cluster_->finish(digest_);
   complete_result();
-  const bool goes_on =
-      spec_.waits_for_recovery && result_.violation && oracles_.has_new_violation();
+  const bool goes_on = spec_.waits_for_recovery && result_.violation && !result_.is_known();
   return goes_on ? result_with_follow_up() : std::move(result_);
 }
 

@@ -1,6 +1,6 @@
 // Tests how the JSON and EDN of programs are read.
 #if defined(__linux__) && defined(__x86_64__)
-#include "sim/programs/program_data.h"
+#include "sim/programs/models/program_data.h"
 
 #include <gtest/gtest.h>
 

@@ -5,8 +5,8 @@
 
 #include "sim/plan/failure_id.h"
 #include "sim/plan/oracle_list.h"
-#include "sim/programs/lost_files.h"
-#include "sim/programs/program_story.h"
+#include "sim/programs/story/lost_files.h"
+#include "sim/programs/story/program_story.h"
 #include "tests/sim/trace_lines.h"
 
 namespace tally::sim {

@@ -15,8 +15,8 @@
 #include "lib/simulator/watchdog.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/programs/program_planner.h"
-#include "sim/programs/program_story.h"
+#include "sim/programs/search/program_planner.h"
+#include "sim/programs/story/program_story.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/shrink.h"
 #include "sim/tally/server/server_level.h"
@@ -35,6 +35,7 @@ Subject some_programs(std::set<FaultKind> faults = {KILL, PAUSE, PARTITION, RING
   const auto setup = std::make_shared<ClusterSetup>();
   setup->nodes.assign(node_count, node);
   setup->client_count = 3;
+  setup->model = model_rows().front().make({.row = &model_rows().front()});
   setup->election_timeout = ms(700);
   setup->starts_within = setup->answers_within = ms(2100);
   setup->faults = std::move(faults);
@@ -216,10 +217,13 @@ TEST(Subject, AFailureOnACopyOfTheBootIsNeverTakenBack) {
 
 TEST(Subject, ASweepRepeatsOnlyTheFirstFailuresOfAKindAndNoKnownOne) {
   const auto repeat_count = [](const std::string& known) {
-    RunSpec spec = drawn_for(some_programs(), 1, {"disk.harsh=false"});
-    spec.subject.known_failures = {known};
+    const RunSpec spec = drawn_for(some_programs(), 1, {"disk.harsh=false"});
     int count = 0;
-    const auto first = [](const RunSpec&) { return ending_with("violation", 1); };
+    const auto first = [&](const RunSpec&) {
+      RunResult result = ending_with("violation", 1);
+      result.violation->known_as = known;
+      return result;
+    };
     const auto again = [&](const RunSpec& one) {
       ++count;
       return first(one);
@@ -230,8 +234,8 @@ TEST(Subject, ASweepRepeatsOnlyTheFirstFailuresOfAKindAndNoKnownOne) {
     }
     return count;
   };
-  EXPECT_EQ(repeat_count("another failure"), 3);
-  EXPECT_EQ(repeat_count(fingerprint(ending_with("violation", 1))), 0);
+  EXPECT_EQ(repeat_count(""), 3);
+  EXPECT_EQ(repeat_count("a text"), 0);
 }
 
 TEST(Subject, AFailureOfProgramsMustRepeat) {

@@ -1,0 +1,24 @@
+// Where the text for people differs between linked code and the programs of a cluster file.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "sim/world/run.h"
+
+namespace tally::tools {
+
+// The functions return whole lines, or "". `flags` come from run_flags().
+struct Wording {
+  std::string (*after_run)(const sim::RunResult& result, const std::string& flags);
+  // Below each violation of a sweep, and at its end, for the first seed that has one.
+  std::string (*after_violation)(const sim::Violation& violation);
+  std::string (*after_sweep)(uint64_t seed, const std::string& flags);
+  bool counts_events;        // to say how much was done; otherwise simulated seconds
+  bool expects_unsupported;  // so their number is worth printing even if it is 0
+};
+
+extern const Wording kWordingForCode;
+extern const Wording kWordingForPrograms;
+
+}  // namespace tally::tools

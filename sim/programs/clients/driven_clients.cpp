@@ -1,0 +1,306 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <deque>
+#include <utility>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/programs/clients/check_program.h"
+#include "sim/programs/clients/client_alarm.h"
+#include "sim/programs/clients/driver.h"
+#include "sim/programs/clients/duties.h"
+#include "sim/programs/clients/program_clients.h"
+#include "sim/programs/models/final_requests.h"
+#include "sim/programs/search/seed_themes.h"
+
+namespace tally::sim {
+namespace {
+
+class DrivenClients final : public ProgramClients {
+ public:
+  DrivenClients(Programs& programs, ClientSchedule& clients, const Workload& workload,
+                CallHistory& history)
+      : programs_(programs), clients_(clients), workload_(workload), history_(history) {
+    const ClusterSetup& setup = programs.setup;
+    const auto make = [&](uint32_t client, std::optional<size_t> reader) {
+      return setup.clients.empty() ? make_redis_driver(programs, client, reader)
+                                   : make_line_driver(programs, client, reader, has_any_printed_);
+    };
+    for (uint32_t client = 0; client < prober(); ++client) {
+      Driven& one = all_.emplace_back(client, make(client, std::nullopt));
+      for (uint64_t lane = 0; lane < kLanesPerClient; ++lane) {
+        one.lanes.emplace_back().id.lane = client * kLanesPerClient + lane + 1;
+      }
+    }
+    all_.emplace_back(prober(), make(prober(), std::nullopt));
+    for (size_t reader = 0; setup.can_choose_node() && reader < setup.data_nodes.size(); ++reader) {
+      all_.emplace_back(prober(), make(prober(), reader));
+    }
+  }
+
+  // The last client is to meet the healed nodes with new connections.
+  void boot() override {
+    for (uint32_t client = 0; client < prober(); ++client) {
+      all_[client].driver->boot();
+      all_[client].alarm.set(programs_.env.queue, client, programs_.now());
+    }
+  }
+  void start() override { clients_.start(); }
+  bool is_done() const override { return is_done_; }
+
+  void on_operation(uint32_t client, uint64_t lane) override {
+    if (!clients_.may_begin(all_[client].lanes[lane])) return;
+    clients_.begin_next(all_[client].lanes[lane]);
+    const ClientOperation& operation = all_[client].lanes[lane].operation;
+    if (operation.has_lower() || operation.has_upper()) {
+      findings_.give_up("the counters of real programs have no bounds");
+    }
+    all_[client].requests.push_back({all_[client].lanes[lane].id, operation});
+    wake(client);
+  }
+
+  void probe() override {
+    const ClusterSetup& setup = programs_.setup;
+    healed_.emplace(
+        Healed{history_, workload_, findings_, setup.election_timeout, setup.recovers_within,
+               setup.data_nodes.size(), prober(), programs_.env.params.workload().names(),
+               [this](uint32_t node) { return must_serve(programs_, history_, node); }});
+    FinalParts parts = model_->final_requests(*healed_);
+    const bool asks_all = model_->traits().reads_at_own_node;
+    if (!asks_all) parts.emplace_back([this] { return make_duties(programs_, *healed_); });
+    final_requests_ =
+        in_turn(std::move(parts), asks_all ? kLeastPause : setup.election_timeout / 10);
+    choose_final_request(std::nullopt);
+  }
+
+  void wake(uint32_t client) override {
+    if (client < prober()) return step(all_[client]);
+    for (size_t i = prober(); i < all_.size(); ++i) step(all_[i]);
+    if (programs_.now() >= recovered_by_ && !is_done_) report_no_recovery();
+  }
+
+  void judge(RunResult& result, Story* story) override {
+    const ClusterSetup& setup = programs_.setup;
+    for (uint32_t client = 0; client < prober(); ++client) {
+      if (all_[client].sent_at) clients_.count(Operation::Status::kUnknown);
+    }
+    const HistoryText text =
+        jepsen_history_of(history_, *model_, programs_.now().time_since_epoch().count());
+    result.history = model_->counter_history(history_);
+    if (story != nullptr && result.history.empty()) add_calls_to(*story, history_);
+    if (setup.check || result.history.empty()) result.jepsen_history = text.json;
+    count_requests(result);
+    if (findings_.is_decided()) return;
+    report_checked(model_->check(history_), findings_);
+    // A check program may rely on the final requests.
+    if (is_done_) return run_check(programs_, text, result);
+    if (setup.check && !findings_.is_decided())
+      findings_.remark("a known failure ends a run early, so `check` does not see it");
+  }
+
+ private:
+  struct Request {
+    OperationId id;
+    ClientOperation operation;
+    bool is_final = false;
+  };
+  struct Driven {
+    Driven(uint32_t number, std::unique_ptr<Driver> made)
+        : client(number), driver(std::move(made)) {}
+
+    uint32_t client;
+    std::unique_ptr<Driver> driver;
+    std::vector<ClientSchedule::Lane> lanes;
+    std::deque<Request> requests;
+    std::optional<VirtualTime> sent_at;  // of the first request, while it is open
+    size_t call = 0;                     // its position in the history
+    VirtualTime rests_until{};
+    ClientAlarm alarm;
+  };
+
+  uint32_t prober() const { return clients_.client_count() - 1; }
+
+  size_t number_of(const Driven& one) const {
+    return static_cast<size_t>(std::ranges::find(all_, one.driver, &Driven::driver) - all_.begin());
+  }
+
+  void step(Driven& one) {
+    const VirtualTime now = programs_.now();
+    if (!one.sent_at && due_at(one) <= now) send_next(one);
+    Driver::Step step = one.driver->step();
+    if (!step.answer && one.sent_at && due_at(one) <= now) step.answer = one.driver->abandon();
+    if (step.answer) end_request(one, *step.answer);
+    one.alarm.set(programs_.env.queue, one.client, std::min(step.next, due_at(one)));
+  }
+
+  // Returns when the open request times out, or else when the next one begins.
+  VirtualTime due_at(const Driven& one) const {
+    if (one.sent_at)
+      return *one.sent_at + ms(programs_.env.params.workload().operation_timeout_ms());
+    if (one.requests.empty()) return VirtualTime::max();
+    return std::max(one.rests_until, one.driver->ready_at());
+  }
+
+  // `tallysim explain` finds the lines of a request by the workload's words for it.
+  std::string text_of(const ClientOperation& operation, const std::string& line) const {
+    if (!operation.has_add()) return line;
+    return fmt::format("{} ({})", workload_.command_text(workload_.request({}, operation)), line);
+  }
+
+  void send_next(Driven& one) {
+    const auto& [id, operation, is_final] = one.requests.front();
+    one.sent_at = programs_.now();
+    ClientCall call = model_->call_for(operation);
+    call.id = id;
+    call.follows_healing = is_final;
+    model_->on_send(number_of(one), one.driver->end_count(), call);
+    programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation, call.request));
+    for (const std::string& argument : call.arguments) {
+      for (const char letter : argument) {
+        if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
+      }
+    }
+    for (Driven& other : all_) {
+      if (other.client == one.client && &other != &one) other.driver->make_way();
+    }
+    one.driver->send(call);
+    call.client = one.client;
+    call.status = Call::Status::kUnknown;
+    call.invoke_time = programs_.now().time_since_epoch().count();
+    call.node = one.driver->node();
+    one.call = history_.size();
+    history_.push_back(std::move(call));
+  }
+
+  std::optional<std::string> expected_of(const ClientCall& call,
+                                         const Driver::Answer& answer) const {
+    // The built-in client passes on what the server has said, and damage explains any garbage.
+    const bool may_be_any = programs_.setup.clients.empty() ||
+                            findings_.follows_fault(programs_.now(), {BIT_ROT, CUT_FILE});
+    return model_->expected_instead(call, answer.text, may_be_any ? nullptr : &sent_letters_);
+  }
+
+  void end_request(Driven& one, const Driver::Answer& answer) {
+    const uint32_t client = one.client;
+    const Request request = one.requests.front();
+    ClientCall& call = history_[one.call];
+    std::string outcome = excerpt(answer.text);
+    if (answer.status != Call::Status::kOk) {
+      call.status = answer.status;
+      outcome = answer.status == Call::Status::kFailed ? "failed" : "unknown";
+      add_to_list(outcome, ": ", answer.text);
+    } else if (const auto expected = expected_of(call, answer)) {
+      findings_.report(
+          {Oracle::kClient, "a client prints something that is no answer",
+           fmt::format("client {} answers {} with {}; expected {}, or else 'failed' or 'unknown'",
+                       client, excerpt(call.request), outcome, *expected)});
+    } else {
+      call.status = Call::Status::kOk;
+      call.result = answer.text;
+    }
+    if (!call.result) call.error = answer.text;
+    call.is_turned_away = answer.is_turned_away;
+    call.node = one.driver->node();
+    call.return_time = programs_.now().time_since_epoch().count();
+    model_->on_end(number_of(one), one.call, call);
+    const bool names_node = model_->traits().reads_at_own_node && call.node;
+    const std::string text =
+        fmt::format("{}{} -> {}", text_of(request.operation, call.request),
+                    names_node ? fmt::format(" at n{}", *call.node + 1) : "", outcome);
+    programs_.say(programs_.node_count() + client, text);
+    one.sent_at.reset();
+    one.requests.pop_front();
+    // A client under load backs off. No checker could order thousands of unknown writes.
+    if (call.status == Call::Status::kUnknown && has_heavy_load(programs_.env.params))
+      one.rests_until = programs_.now() + programs_.setup.election_timeout / 10;
+    if (!request.is_final)
+      return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
+                                     call.outcome());
+    last_attempt_ = text;
+    if (call.is_answered())
+      last_attempt_ += ". If the last reads only take that long, allow more time";
+    choose_final_request(one.call);
+  }
+
+  void choose_final_request(std::optional<size_t> last) {
+    const std::optional<FinalRequests::Next> next = final_requests_->next(last);
+    is_done_ = !next;
+    // Only one answer counts, so that final reads alone leave a run vacuous.
+    if (!next) return clients_.count_answers(1);
+    Driven& one = all_[next->client.value_or(prober()) + (next->reader ? *next->reader + 1 : 0)];
+    one.requests.push_back(
+        {{one.client * kLanesPerClient + 1, ++final_count_}, next->operation, /*is_final=*/true});
+    one.rests_until = programs_.now() + next->pause;
+    one.alarm.set(programs_.env.queue, one.client, due_at(one));
+    if (last && !next->restarts_time) return;
+    recovered_by_ = programs_.now() + programs_.setup.recovers_within;
+    programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
+  }
+
+  void count_requests(RunResult& result) {
+    for (const RequestTemplate& one : model_->options().requests) {
+      if (one.weight > 0)
+        result.work.requests[model_->kind_of(final_request_from(one.text, "k0").text)];
+    }
+    for (const ClientCall& call : history_) {
+      if (programs_.narrator != nullptr) {
+        result.requests.push_back({static_cast<uint32_t>(call.client), call.invoke_time,
+                                   call.return_time, call.key,
+                                   !call.is_read && call.status == Call::Status::kUnknown});
+      }
+      if (call.client == prober()) continue;
+      Attempts& attempts = result.work.requests[model_->kind_of(call.request)];
+      ++(call.is_answered()                     ? attempts.good
+         : call.status == Call::Status::kFailed ? attempts.bad
+                                                : attempts.unfinished);
+    }
+  }
+
+  void report_no_recovery() {
+    if (findings_.failure()) return;
+    if (model_->traits().explains_stalls) findings_.report_all(model_->check(history_).findings);
+    if (std::optional<Finding> finding = final_requests_->complaint()) {
+      finding->message.insert(0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
+                                             programs_.setup.recovers_within / ms(1)));
+      if (finding->oracle == Oracle::kLiveness)
+        finding->message += ". The last attempt: " + last_attempt_;
+      return findings_.report(*finding);
+    }
+    findings_.report(
+        {Oracle::kLiveness, "the healed nodes do not execute commands",
+         fmt::format(
+             "client {} is not served within {} ms (recovers_within_ms), although no fault "
+             "is left. Its last attempt: {}{}",
+             prober(), programs_.setup.recovers_within / ms(1), printable(last_attempt_),
+             clients_.counts().ok > 0 ? "" : ". Do the servers listen on {ip} or 0.0.0.0?")});
+  }
+
+  Programs& programs_;
+  ClientSchedule& clients_;
+  const Workload& workload_;
+  CallHistory& history_;  // in the order in which they were sent
+  Findings& findings_ = programs_.findings;
+  const std::unique_ptr<Model> model_ = make_model(programs_.setup.model->options());
+  bool has_any_printed_ = false;
+  // From prober() on, they share the last client's machine, and make the final requests:
+  // first the one that may ask any node, and then the readers.
+  std::deque<Driven> all_;
+  std::optional<Healed> healed_;
+  std::unique_ptr<FinalRequests> final_requests_;
+  std::string sent_letters_;
+  VirtualTime recovered_by_ = VirtualTime::max();
+  uint64_t final_count_ = 0;
+  bool is_done_ = false;
+  std::string last_attempt_ = "still open";
+};
+
+}  // namespace
+
+std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
+                                                    const Workload& workload,
+                                                    CallHistory& history) {
+  return std::make_unique<DrivenClients>(programs, clients, workload, history);
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,40 @@
+// The two ways in which clients use real servers. Both fill the history of the run.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+#include "sim/programs/machines/program.h"
+#include "sim/world/client_schedule.h"
+#include "sim/world/run.h"
+
+namespace tally::sim {
+
+class ProgramClients {
+ public:
+  virtual ~ProgramClients() = default;
+
+  // The boot is nearly over. Programs that only wait for requests can start.
+  virtual void boot() {}
+  // The test begins.
+  virtual void start() = 0;
+  // These handle the events kClientOperation and kClientWake.
+  virtual void on_operation(uint32_t /*client*/, uint64_t /*lane*/) {}
+  virtual void wake(uint32_t client) = 0;
+  // The nodes are healed. The clients do their last work, and report it if that takes too long.
+  virtual void probe() = 0;
+  virtual bool is_done() const = 0;
+  // Call this once, when the run has ended. `story` may be null.
+  virtual void judge(RunResult& result, Story* story) = 0;
+};
+
+// The simulator chooses and times the operations, and a Driver executes them. After the faults, one
+// more client makes the FinalRequests.
+std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
+                                                    const Workload& workload, CallHistory& history);
+// Each client runs once, and does what it likes. Its input ends with the faults, and it must then
+// exit with 0. If there is a model, the output of all clients together is a history.
+std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSchedule& clients,
+                                                  CallHistory& history);
+
+}  // namespace tally::sim

@@ -1,0 +1,193 @@
+#include "sim/programs/config/cluster_file.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/text.h"
+#include "sim/plan/fault_kinds.h"
+#include "sim/plan/text_format.h"
+#include "sim/programs/config/cluster.pb.h"
+#include "sim/programs/config/command_text.h"
+#include "sim/programs/config/field_reader.h"
+#include "sim/programs/config/real_files.h"
+#include "sim/world/digest.h"
+#include "sim/world/narrator.h"
+
+namespace tally::sim {
+namespace {
+
+// The limit of the parameter `nodes`.
+constexpr int64_t kProgramNodesMax = 9;
+
+constexpr FaultKind kProgramFaults[] = {
+    PARTITION,  ISOLATE_LEADER, ONE_WAY,       BRIDGE,        RING,       FLAP,
+    SLOW_LINK,  RESET_LINKS,    RESET_CLIENTS, CRASH,         CRASH_ALL,  CRASH_POINT,
+    KILL,       STOP,           PAUSE,         STALL_THREADS, CLOCK_JUMP, SLOW_DISK,
+    DISK_STALL, SYNC_FAILS,     DISK_FULL,     DELAY_THREADS};
+
+// Few servers promise to survive these, so a file must list them.
+constexpr FaultKind kProgramDamage[] = {BIT_ROT, CUT_FILE, WIPE};
+
+// Reads the times and the faults, and calls the other parts.
+class ClusterReader : public FieldReader {
+ public:
+  using FieldReader::FieldReader;
+
+  std::string read() {
+    count_nodes();
+    if (!error_.empty()) return error_;
+    read_times();
+    check_actions();
+    read_faults();
+    error_ = read_machines(*this);
+    error_ = read_model(*this);
+    check_admitted_faults();
+    setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
+    return error_;
+  }
+
+ private:
+  void count_nodes() {
+    if (file_.nodes().empty()) {
+      refuse("nodes", "the file needs nodes, such as: nodes { count: 1 run: \"redis-server\" }");
+    }
+    for (int kind = 0; kind < file_.nodes_size(); ++kind) {
+      const std::string field = fmt::format("nodes[{}]", kind);
+      if (!file_.nodes(kind).has_count()) refuse(field, "these nodes need a `count`");
+      if (!file_.nodes(kind).has_run() && !file_.nodes(kind).has_image())
+        refuse(field, "these nodes need a command in `run`, or an `image`");
+      const int64_t count =
+          within(field + ".count", file_.nodes(kind).count(), 1, kProgramNodesMax);
+      kinds_.insert(kinds_.end(), static_cast<size_t>(count), kind);
+      if (std::ssize(kinds_) > kProgramNodesMax) {
+        refuse(field + ".count", fmt::format("a cluster has at most {} nodes", kProgramNodesMax));
+      }
+    }
+  }
+
+  void read_times() {
+    const int64_t unit = within("election_timeout_ms", file_.election_timeout_ms(), 10, 30'000);
+    const auto span = [&](const char* field, bool is_given, int64_t given, int64_t otherwise) {
+      return ms(is_given ? within(field, given, 1, 1'000'000) : otherwise);
+    };
+    setup_.election_timeout = ms(unit);
+    setup_.has_given_start_time = file_.has_starts_within_ms();
+    setup_.starts_within =
+        span("starts_within_ms", file_.has_starts_within_ms(), file_.starts_within_ms(), 3 * unit);
+    setup_.answers_within = span("answers_within_ms", file_.has_answers_within_ms(),
+                                 file_.answers_within_ms(), std::max<int64_t>(1000, 5 * unit));
+    setup_.recovers_within = span("recovers_within_ms", file_.has_recovers_within_ms(),
+                                  file_.recovers_within_ms(), std::max<int64_t>(30'000, 30 * unit));
+  }
+
+  void check_actions() {
+    std::set<std::string> names;
+    for (int i = 0; i < file_.action_size(); ++i) {
+      const std::string field = fmt::format("action[{}]", i);
+      const ClusterFile::Action& action = file_.action(i);
+      if (action.name().empty()) refuse(field, "this action needs a `name`");
+      if (!action.has_run()) refuse(field, "this action needs a command in `run`");
+      if (!names.insert(action.name()).second) {
+        refuse(field + ".name", "two actions have the name " + excerpt(action.name()));
+      }
+    }
+  }
+
+  // Returns why the programs cannot have this kind of fault, or "".
+  std::string kind_error(FaultKind kind) const {
+    if (kind == ACTION) return file_.action().empty() ? "the fault ACTION needs an `action`" : "";
+    if (kind == UPGRADE) return has_upgrade() ? "" : "the fault UPGRADE needs nodes with `upgrade`";
+    if (kind == NEW_DISK) {
+      return has_members() ? ""
+                           : "the fault NEW_DISK needs nodes with `remove_member` and `add_member`";
+    }
+    if (std::ranges::count(kProgramFaults, kind) > 0) return {};
+    if (std::ranges::count(kProgramDamage, kind) > 0) {
+      if (std::ssize(kinds_) >= traits_of(kind).nodes_min) return {};
+      return fmt::format("{} hits only a minority of the nodes, and so needs at least three",
+                         FaultKind_Name(kind));
+    }
+    std::string names;
+    for (const FaultKind one : kProgramFaults) add_to_list(names, ", ", FaultKind_Name(one));
+    for (const FaultKind one : kProgramDamage) add_to_list(names, ", ", FaultKind_Name(one));
+    return fmt::format("the fault {} does not exist for real programs; choose among {}",
+                       FaultKind_Name(kind), names);
+  }
+
+  bool has_upgrade() const {
+    return std::ranges::any_of(file_.nodes(), &ClusterFile::Nodes::has_upgrade);
+  }
+
+  bool has_members() const {
+    return std::ranges::any_of(file_.nodes(), &ClusterFile::Nodes::has_remove_member);
+  }
+
+  void add_faults(const char* field, const google::protobuf::RepeatedField<int>& kinds) {
+    for (int i = 0; i < kinds.size(); ++i) {
+      const auto kind = static_cast<FaultKind>(kinds[i]);
+      refuse(fmt::format("{}[{}]", field, i), kind_error(kind));
+      setup_.faults.insert(kind);
+    }
+  }
+
+  void read_faults() {
+    if (file_.survives().empty())
+      setup_.faults = {std::begin(kProgramFaults), std::end(kProgramFaults)};
+    add_faults("survives", file_.survives());
+    add_faults("also_survives", file_.also_survives());
+    if (!file_.action().empty()) setup_.faults.insert(ACTION);
+    if (has_upgrade()) setup_.faults.insert(UPGRADE);
+    if (has_members()) setup_.faults.insert(NEW_DISK);
+    setup_.may_draw_harsh_disk = file_.harsh_disk();
+    for (int i = 0; i < file_.does_not_survive_size(); ++i) {
+      const FaultKind kind = file_.does_not_survive(i);
+      const std::string field = fmt::format("does_not_survive[{}]", i);
+      if (std::ranges::count(kProgramDamage, kind) == 0) refuse(field, kind_error(kind));
+      if (std::ranges::count(file_.survives(), kind) +
+              std::ranges::count(file_.also_survives(), kind) >
+          0) {
+        refuse(field, fmt::format("{} is also listed as survived", FaultKind_Name(kind)));
+      }
+      setup_.faults.erase(kind);
+    }
+    if (file_.survives().empty() && !locations_.of("survives").empty()) {
+      refuse("survives",
+             "the list is empty; leave it out for all faults, or run --scenario no-faults");
+    }
+    const auto can_happen = [&](FaultKind kind) {
+      return traits_of(kind).nodes_min <= std::ssize(kinds_);
+    };
+    if (std::ranges::none_of(setup_.faults, can_happen)) {
+      refuse("survives", "none of these faults can happen with " + counted(kinds_.size(), "node"));
+    }
+  }
+
+  void check_admitted_faults() {
+    for (int i = 0; i < file_.admits_after_size(); ++i) {
+      const ClusterFile::Admission& admission = file_.admits_after(i);
+      for (int k = 0; k < admission.faults_size(); ++k)
+        refuse(fmt::format("admits_after[{}].faults[{}]", i, k), kind_error(admission.faults(k)));
+    }
+  }
+};
+
+}  // namespace
+
+std::string read_cluster_file(const std::string& path, ClusterSetup& setup) {
+  const CleanText text = read_cluster_text(path);
+  if (!text.ok()) return fmt::format("{}: {}", printable(path), text.error);
+  ClusterFile file;
+  FieldLocations locations;
+  std::string error = parse_text(text.text, path, UnknownFields::kRefused, file, &locations);
+  if (!error.empty()) return error;
+  Digest digest;
+  digest.fold(std::string_view(file.SerializeAsString()));
+  digest.end_event(1);
+  setup.hash = digest.value();
+  return ClusterReader(path, file, locations, setup).read();
+}
+
+}  // namespace tally::sim

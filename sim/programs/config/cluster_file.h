@@ -1,0 +1,105 @@
+// Reads a cluster file (cluster.proto), checks it, and works out what runs on each machine.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/plan/scenario.pb.h"
+#include "sim/process/machine.h"
+#include "sim/programs/findings/findings.h"
+#include "sim/programs/models/model.h"
+
+namespace tally::sim {
+
+// Where the `check` program finds the history in EDN.
+inline constexpr std::string_view kHistoryPath = "/run/history.edn";
+
+// How a node is replaced with a new member.
+struct MemberCommands {
+  ProgramStart remove;
+  ProgramStart add;
+  std::vector<std::string> join_arguments;
+};
+
+// What runs on one machine. All placeholders are filled in.
+struct Launch {
+  std::string search_path() const;
+
+  ProgramStart start;
+  Volumes volumes = MachineOptions().volumes;
+  std::map<std::string, std::string> files;
+  uint32_t processor_count = 1;
+  uint64_t memory_bytes = MachineOptions().memory_bytes;
+  // The rest is only for nodes.
+  int kind = 0;  // which `nodes` of the file it comes from
+  std::vector<std::string> first_start;
+  std::string leads_when;
+  std::vector<std::string> fails_when;
+  bool may_exit = false;
+  std::vector<uint64_t> yield_points;
+  std::string ready_when;
+  std::optional<ProgramStart> prepare;
+  std::optional<ProgramStart> probe;
+  std::shared_ptr<const Launch> upgrade;  // differs only in its commands
+  std::optional<MemberCommands> member;
+  std::map<std::string, ProgramStart> actions;  // by name
+};
+
+struct ClusterSetup {
+  std::vector<Launch> nodes;
+  // One for each client that any run can have. Empty for the built-in Redis client.
+  std::vector<Launch> clients;
+  std::optional<Launch> setup;  // runs on the machine of the last client
+  std::optional<Launch> check;
+  std::vector<uint32_t> data_nodes;  // the numbers of those that {node} can be
+  // Like `clients`, but for each of data_nodes, and all at that node. Empty unless they use {node}.
+  std::vector<std::vector<Launch>> readers;
+  int64_t client_count = 0;
+  bool has_free_clients = false;
+  uint16_t redis_port = 0;
+  std::shared_ptr<const Model> model;
+  Allowances allowances;
+  bool may_draw_harsh_disk = true;
+  bool has_given_start_time = false;
+  Duration election_timeout{0};
+  Duration starts_within{0};
+  Duration answers_within{0};
+  Duration recovers_within{0};
+  std::set<FaultKind> faults;
+  std::set<std::string> harmless_lacks;
+  std::map<std::string, std::string> mounts;
+  std::vector<std::string> node_names;
+  std::map<std::string, ImagePtr> images;  // by their real paths
+  std::set<std::string> warnings;
+  bool blames_computer = false;  // for the error of read_cluster_file()
+  uint64_t hash = 0;             // of the file, without its comments and layout
+
+  // Clients are client0, client1 and so on.
+  std::string host_name(size_t number) const;
+  // Sets which files the machine has.
+  void give_files(const Launch& launch, MachineOptions& options) const;
+  // Returns true if the programs show when the cluster is ready.
+  bool shows_readiness() const;
+  // Returns true if the test does not begin with the run.
+  bool has_first_start() const;
+  // The time for one attempt of `prepare` or `setup` in the set-up: half of that for their step.
+  Duration set_up_attempt_max() const { return (starts_within + recovers_within) / 2; }
+  // When random faults and free clients begin, counted from the beginning of the test.
+  Duration calm_start(const Params& params) const;
+  bool replaces_members() const;
+  // Returns false if only the user's own programs judge answers.
+  bool has_judge() const { return !model->traits().oracles.empty(); }
+  // Returns true if a driver can be told which of data_nodes to ask.
+  bool can_choose_node() const { return clients.empty() || !readers.empty(); }
+  uint32_t node_of_client(size_t client) const { return data_nodes[client % data_nodes.size()]; }
+};
+
+// Returns "", or the first error as "file:line:column: reason".
+std::string read_cluster_file(const std::string& path, ClusterSetup& setup);
+
+}  // namespace tally::sim

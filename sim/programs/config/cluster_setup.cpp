@@ -1,0 +1,50 @@
+// What follows from a cluster file, once it has been read.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/programs/config/cluster_file.h"
+#include "sim/programs/config/real_files.h"
+#include "sim/world/stages.h"
+
+namespace tally::sim {
+
+bool ClusterSetup::shows_readiness() const {
+  const auto shows = [](const Launch& node) { return node.probe || !node.ready_when.empty(); };
+  return setup || std::ranges::any_of(nodes, shows);
+}
+
+bool ClusterSetup::has_first_start() const {
+  const auto prepares = [](const Launch& node) { return node.prepare.has_value(); };
+  return shows_readiness() || std::ranges::any_of(nodes, prepares);
+}
+
+Duration ClusterSetup::calm_start(const Params& params) const {
+  if (has_stages(params)) return election_timeout / 4;
+  return shows_readiness() ? election_timeout / 2 : starts_within;
+}
+
+bool ClusterSetup::replaces_members() const {
+  return std::ranges::any_of(nodes, [](const Launch& node) { return node.member.has_value(); });
+}
+
+std::string Launch::search_path() const {
+  const auto is_path = [](const std::string& one) { return one.starts_with("PATH="); };
+  return std::ranges::find_if(start.environment, is_path)->substr(5);
+}
+
+std::string ClusterSetup::host_name(size_t number) const {
+  return number < node_names.size() ? node_names[number]
+                                    : fmt::format("client{}", number - node_names.size());
+}
+
+void ClusterSetup::give_files(const Launch& launch, MachineOptions& options) const {
+  options.image = launch.start.image;
+  options.volumes = launch.volumes;
+  options.files = launch.files;
+  for (const auto& mount : mounts) {
+    if (!options.image || lies_within(mount.first, kClusterFolder)) options.mounts.insert(mount);
+  }
+}
+
+}  // namespace tally::sim

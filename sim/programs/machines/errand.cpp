@@ -1,0 +1,98 @@
+#include "sim/programs/machines/errand.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/programs/machines/assertions.h"
+
+namespace tally::sim {
+
+Errand::Errand(Programs& programs, Program& program, ProgramStart command, Rules rules)
+    : programs_(programs),
+      program_(program),
+      command_(std::move(command)),
+      rules_(std::move(rules)) {}
+
+Errand::~Errand() {
+  if (attempt_) program_.machine().end_command(*attempt_);
+}
+
+Time Errand::step(Time now) {
+  if (is_over()) return kNever;
+  Machine& machine = program_.machine();
+  if (attempt_) {
+    const std::optional<ProgramExit> exit = machine.command_exit(*attempt_);
+    if (exit || now >= due_at_) end_attempt(now, exit);
+    return is_over() ? kNever : due_at_;
+  }
+  if (now < due_at_) return due_at_;
+  last_lines_.clear();
+  attempt_ = machine.start_command(command_, [this](std::string_view line) { on_line(line); });
+  due_at_ = now + rules_.attempt_max;
+  return now;
+}
+
+void Errand::on_line(std::string_view line) {
+  constexpr size_t kLineCount = 8;
+  constexpr size_t kLineBytesMax = 300;
+  if (trimmed(line).empty() ||
+      read_printed_assertion(programs_, programs_.who(program_.number()), line))
+    return;
+  const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
+  if (!sanitizer_report_in(line).empty() ||
+      std::ranges::any_of(program_.launch().fails_when, is_in_line)) {
+    programs_.findings.remark(rules_.name + " prints a sanitizer's report or a text of fails_when");
+  }
+  if (last_lines_.size() == kLineCount) last_lines_.pop_front();
+  last_lines_.emplace_back(trimmed(without_colours(line)).substr(0, kLineBytesMax));
+  if (programs_.narrator == nullptr || !rules_.shows_output) return;
+  programs_.narrator->write_log(programs_.now(), programs_.who(program_.number()),
+                                fmt::format("{}: {}", rules_.name, line));
+}
+
+void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
+  if (attempt_) program_.machine().end_command(*attempt_);
+  attempt_.reset();
+  has_succeeded_ = exit && exit->code == 0 && exit->signal == 0;
+  if (has_succeeded_) return programs_.say(program_.number(), rules_.name + " succeeds");
+  const std::string how =
+      exit ? exit_text_of(*exit) : fmt::format("is killed after {} ms", rules_.attempt_max / ms(1));
+  const std::string failure = fmt::format("{} {}", rules_.name, how);
+  last_failure_ = failure + output_text();
+  last_symptom_ = symptom_or(exit ? how : "has not ended");
+  programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_);
+  // Each attempt costs the start of a program, so the pauses double, up to two election timeouts.
+  const uint64_t doublings = std::min<uint64_t>(failure_count_++, 4);
+  due_at_ = now + programs_.setup.election_timeout / 8 * (int64_t{1} << doublings);
+}
+
+std::string Errand::output_text() const {
+  if (last_lines_.empty()) return ", without any output";
+  return printable(fmt::format(". Its output: {}", fmt::join(last_lines_, " | ")));
+}
+
+// A command's last error says most, because it often begins with warnings.
+std::string Errand::symptom_or(const std::string& how) const {
+  const auto error = std::find_if(last_lines_.rbegin(), last_lines_.rend(), is_error_line);
+  const std::string words =
+      last_lines_.empty()
+          ? ""
+          : LogQuote(error != last_lines_.rend() ? *error : last_lines_.back()).symptom();
+  return fmt::format("{}: {}", printable(rules_.name), words.empty() ? how : words);
+}
+
+std::string Errand::symptom() const {
+  return failure_count_ > 0 ? last_symptom_ : symptom_or("has not ended");
+}
+
+std::string Errand::failure_text() const {
+  if (failure_count_ > 0) return last_failure_;
+  return printable(rules_.name) + " has not ended" + output_text();
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,58 @@
+// An Errand is a command of the cluster file that runs beside a machine's program: `prepare`,
+// `setup`, `probe`, or an action. All times are on the clock of that machine.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+
+#include "sim/programs/machines/program.h"
+
+namespace tally::sim {
+
+class Errand {
+ public:
+  struct Rules {
+    std::string name;          // such as "the probe"
+    Duration attempt_max;      // an attempt is killed after this time
+    bool is_repeated = true;   // until it succeeds
+    bool shows_output = true;  // in the trace
+  };
+
+  // The first attempt begins in step(). `program` must outlive the errand.
+  Errand(Programs& programs, Program& program, ProgramStart command, Rules rules);
+  ~Errand();
+  Errand(const Errand&) = delete;
+
+  // Call this after the machine has run. Returns when both must run again.
+  Time step(Time now);
+
+  bool has_succeeded() const { return has_succeeded_; }
+  bool is_over() const { return has_succeeded_ || (!rules_.is_repeated && failure_count_ > 0); }
+  uint64_t failure_count() const { return failure_count_; }
+  // Says why it has not succeeded, such as "the probe exits with the code 1. Its output: ...".
+  std::string failure_text() const;
+  // The same in words that other runs share.
+  std::string symptom() const;
+
+ private:
+  void on_line(std::string_view line);
+  void end_attempt(Time now, const std::optional<ProgramExit>& exit);
+  std::string output_text() const;
+  std::string symptom_or(const std::string& how) const;
+
+  Programs& programs_;
+  Program& program_;
+  const ProgramStart command_;
+  const Rules rules_;
+  std::optional<int> attempt_;  // see Machine::start_command()
+  Time due_at_{};               // the end of the attempt, or the beginning of the next one
+  bool has_succeeded_ = false;
+  uint64_t failure_count_ = 0;
+  std::deque<std::string> last_lines_;  // of the newest attempt
+  std::string last_failure_;
+  std::string last_symptom_;
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,155 @@
+#include "sim/programs/machines/program.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "core/draw.h"
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/plan/failure_id.h"
+#include "sim/plan/streams.h"
+#include "sim/programs/machines/assertions.h"
+#include "sim/world/fault_runner.h"
+#include "sim/world/sim_tcp.h"
+#include "sim/world/stages.h"
+
+namespace tally::sim {
+
+uint64_t machine_seed(uint64_t seed, uint32_t number) {
+  return draw(seed, static_cast<uint64_t>(Stream::kElection), number);
+}
+
+Program::Program(Programs& programs, uint32_t number, SimDisk* disk, LineReader reader)
+    : Program(programs, number,
+              number < programs.node_count()
+                  ? programs.setup.nodes[number]
+                  : programs.setup.clients[number - programs.node_count()],
+              disk, std::move(reader)) {}
+
+Program::Program(Programs& programs, uint32_t number, const Launch& launch, SimDisk* disk,
+                 LineReader reader)
+    : programs_(programs),
+      number_(number),
+      launch_(launch),
+      reader_(std::move(reader)),
+      machine_(options(disk)) {
+  programs.all.push_back(this);
+}
+
+MachineOptions Program::options(SimDisk* disk) {
+  const HostEnv& env = programs_.env;
+  MachineOptions chosen{.seed = machine_seed(env.seed, number_),
+                        .number = number_,
+                        .sibling = static_cast<uint32_t>(
+                            std::ranges::count(programs_.all, number_, &Program::number)),
+                        .tcp = env.tcp,
+                        .disk = disk,
+                        .has_harsh_disk = has_harsh_boot(env.params),
+                        .processor_count = launch_.processor_count,
+                        .memory_bytes = launch_.memory_bytes,
+                        .yield_points = launch_.yield_points};
+  programs_.setup.give_files(launch_, chosen);
+  for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
+    chosen.host_names.push_back(programs_.setup.host_name(number));
+  }
+  chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
+  chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
+  if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
+  chosen.on_sdk_line = [this](std::string_view line) {
+    programs_.sdk.is_used = true;
+    if (!read_sdk_line(programs_, programs_.who(number_), line)) return;
+    const bool is_late = programs_.test_begin > VirtualTime() &&
+                         !programs_.setup.shows_readiness() && !programs_.faults.has_begun() &&
+                         number_ < programs_.node_count();
+    if (!std::exchange(programs_.sdk.is_setup_complete, true) && is_late) {
+      programs_.findings.remark("setup_complete comes after the boot; raise starts_within_ms");
+    }
+    if (setup_listener_) setup_listener_();
+  };
+  chosen.on_crash = [this](const Crash& crash) {
+    programs_.say(number_, "its process " + text_of(crash));
+    if (!crash_listener_ || !crash_listener_(crash))
+      programs_.findings.remark("the process " + text_of(crash));
+  };
+  if (number_ < programs_.node_count()) {
+    chosen.on_step = [this](StepType type, std::string_view text) {
+      return step_listener_(type, text);
+    };
+  }
+  if (number_ < programs_.node_count() && programs_.setup.faults.contains(DELAY_THREADS))
+    chosen.on_delay = [this](const auto&... delay) { delay_listener_(delay...); };
+  chosen.on_death = [this](const Death& death) { on_death(death); };
+  chosen.observer = &recorder_;
+  return chosen;
+}
+
+void Program::on_line(int descriptor, std::string_view line) {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (read_printed_assertion(programs_, programs_.who(number_), line)) return;
+  if (number_ >= programs_.node_count()) {
+    const bool is_answer = descriptor == 1 && !programs_.setup.has_free_clients;
+    if (read_broken_rule(programs_, programs_.who(number_), line, is_answer)) return;
+    if (!sanitizer_report_in(line).empty())
+      programs_.findings.remark("a client prints a sanitizer's report");
+    if (programs_.reads_half_lines) return;  // that is no answer
+  }
+  if (!reader_(descriptor, line) || trimmed(line).empty()) return;
+  read_panic(line);
+  log_.add(programs_.now(), without_colours(line));
+  coloured_log_.add(programs_.now(), line);
+  if (programs_.narrator == nullptr) return;
+  programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
+}
+
+bool Program::start(const ProgramStart& command) {
+  if (machine_.exit()) log_ = coloured_log_ = {};
+  log_.note_restart();
+  coloured_log_.note_restart();
+  const std::string error = machine_.start(command);
+  if (!error.empty()) programs_.findings.give_up("a program cannot be loaded: " + error);
+  return error.empty();
+}
+
+Time Program::run(Time now) {
+  const Time next = machine_.run(now, programs_.plan_ms());
+  if (!machine_.breakdown().empty()) {
+    programs_.findings.give_up(
+        fmt::format("{}: {}", to_string(programs_.who(number_)), machine_.breakdown()));
+  }
+  return next;
+}
+
+std::string Program::exit_text() const {
+  const std::optional<ProgramExit> exit = machine_.exit();
+  return exit ? exit_text_of(*exit) : "cannot go on in the simulator";
+}
+
+std::string exit_text_of(const ProgramExit& exit) {
+  if (exit.is_out_of_memory) return "is killed for lack of memory";
+  return exit.signal != 0 ? fmt::format("dies of the signal {}", exit.signal)
+                          : fmt::format("exits with the code {}", exit.code);
+}
+
+std::string text_of(const Crash& crash) {
+  return printable(crash.program) + " " + exit_text_of({.signal = crash.signal});
+}
+
+// An orderly shutdown takes time after its cause, but a signal does not.
+VirtualTime Program::end_began_at() const {
+  const bool is_sudden = machine_.exit() && machine_.exit()->signal != 0;
+  return programs_.now() - ms(is_sudden ? 100 : 3000);
+}
+
+std::string Program::symptom() const {
+  if (machine_.exit() && machine_.exit()->is_out_of_memory) return exit_text();
+  const std::string error = log_.symptom(end_began_at());
+  // Stored scenarios and capsules expect this part first, even if colours have hidden the error.
+  std::string first = coloured_log_.symptom(end_began_at());
+  if (first.empty()) first = exit_text();
+  return error.empty() || error == first ? first : with_symptom(first, error);
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,54 @@
+// Programs is what the machines of one run share: its set-up, its clock, its trace and its
+// findings.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "sim/programs/config/cluster_file.h"
+#include "sim/programs/findings/findings.h"
+#include "sim/replay/properties.h"
+#include "sim/world/host.h"
+#include "sim/world/narrator.h"
+
+namespace tally::sim {
+
+class FaultRunner;
+class Program;
+
+// What programs have said through Antithesis's SDKs.
+struct SdkState {
+  bool is_used = false;
+  bool is_setup_complete = false;
+  Properties properties = {};
+};
+
+struct Programs {
+  const ClusterSetup& setup;
+  const RunSpec& spec;
+  const HostEnv env;
+  const Tracing tracing;
+  const FaultRunner& faults;
+  Findings& findings;
+  Narrator* narrator = nullptr;  // null if the run is not traced
+  std::vector<Program*> all = {};
+  VirtualTime test_begin{};  // when the cluster was ready
+  SdkState sdk = {};
+  bool reads_half_lines = false;  // which the end of the run has cut short
+  std::vector<CoreFile> cores = {};
+
+  VirtualTime now() const { return env.queue.now(); }
+  int64_t plan_ms() const { return (now() - test_begin) / ms(1); }
+  bool takes_stacks() const { return spec.takes_stacks || spec.explain; }
+  uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
+  // `number` is that of the machine.
+  Who who(uint32_t number) const;
+  void say(Who who, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const;
+  void say(uint32_t number, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const {
+    say(who(number), text, kind);
+  }
+  VirtualTime calm_until() const { return test_begin + setup.calm_start(env.params); }
+};
+
+}  // namespace tally::sim

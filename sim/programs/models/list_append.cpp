@@ -1,0 +1,221 @@
+// The model "list-append": `txn append k0 5 read k1` answers with a list for each read, such as
+// `[1 2]`.
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <set>
+
+#include "core/user_text.h"
+#include "sim/programs/models/isolation.h"
+
+namespace tally::sim {
+namespace {
+
+struct ListStep {
+  std::string key;
+  std::optional<std::string> item = {};  // of an append
+  std::vector<std::string> list = {};    // of a read that has an answer
+};
+
+// Returns nothing if the line is no transaction.
+std::vector<ListStep> list_steps_in(const std::string& request) {
+  const std::vector<std::string> words = words_in(request);
+  if (words.empty() || words[0] != "txn") return {};
+  std::vector<ListStep> steps;
+  for (size_t at = 1; at < words.size();) {
+    const size_t size = words[at] == "append" ? 3 : 2;
+    if ((size == 2 && words[at] != "read") || at + size > words.size()) return {};
+    steps.push_back({words[at + 1]});
+    at += size;
+    if (size == 2) continue;
+    if (std::to_string(whole_number_in(words[at - 1]).value_or(0)) != words[at - 1]) return {};
+    steps.back().item = words[at - 1];
+  }
+  return steps;
+}
+
+// Returns false unless `answer` has one list for each read.
+bool fill_in_lists(const std::string& answer, std::vector<ListStep>& steps) {
+  std::string text = answer == "ok" ? "" : answer;
+  std::ranges::replace_if(
+      text, [](char c) { return c == ',' || c == '"' || c == '\''; }, ' ');
+  std::string_view rest = trimmed(text);
+  for (ListStep& step : steps) {
+    if (step.item) continue;
+    const size_t end = rest.find(']');
+    if (!rest.starts_with('[') || end == rest.npos) return false;
+    step.list = words_in(std::string(rest.substr(1, end - 1)));
+    rest = trimmed(rest.substr(end + 1));
+  }
+  return rest.empty();
+}
+
+std::vector<ListStep> list_steps_of(const ClientCall& call) {
+  std::vector<ListStep> steps = list_steps_in(call.request);
+  if (call.is_answered()) fill_in_lists(call.answer(), steps);
+  return steps;
+}
+
+// Each length is as likely as the others, except that one step shows little.
+std::vector<RequestTemplate> transaction_templates() {
+  std::vector<RequestTemplate> all;
+  for (uint32_t size = 1; size <= 4; ++size) {
+    for (uint32_t appends = 0; appends < 1U << size; ++appends) {
+      all.push_back({"txn", std::min(4, 16 >> size), /*is_read=*/appends == 0});
+      for (uint32_t step = 0; step < size; ++step)
+        all.back().text += (appends >> step & 1) != 0 ? " append {key} {unique}" : " read {key}";
+    }
+  }
+  return all;
+}
+
+// As Elle has it: [[:append "k0" 5] [:r "k1" [1 2]]].
+Datum transaction_value_of(const ClientCall& call, bool is_end) {
+  using enum Datum::Kind;
+  Datum value{kList};
+  for (const ListStep& step : is_end ? list_steps_of(call) : list_steps_in(call.request)) {
+    Datum last =
+        step.item ? Datum{kAtom, *step.item} : Datum{is_end && call.is_answered() ? kList : kNil};
+    for (const std::string& item : step.list) last.items.push_back({kAtom, item});
+    value.items.push_back(
+        {kList,
+         {},
+         {{kKeyword, step.item ? "append" : "r"}, {kString, step.key}, std::move(last)}});
+  }
+  return value;
+}
+
+TransactionHistory transactions_of(const CallHistory& calls) {
+  TransactionHistory history;
+  for (const ClientCall& call : calls) {
+    history.all.push_back(
+        {call.client, call.status, call.invoke_time, call.return_time.value_or(0)});
+    for (const auto& [key, item, list] : list_steps_of(call)) {
+      Transaction::Step step{history.words.number_of(key), item.has_value(),
+                             item ? history.words.number_of(*item) : 0};
+      for (const std::string& one : list) step.list.push_back(history.words.number_of(one));
+      history.all.back().steps.push_back(std::move(step));
+    }
+  }
+  return history;
+}
+
+bool lacks_an_append(const CallHistory& history) {
+  std::map<std::string, std::map<std::string, const ClientCall*>> appends;  // by key and item
+  for (const ClientCall& call : history) {
+    if (!call.is_answered()) continue;
+    const bool is_last = call.follows_healing;
+    for (const ListStep& step : is_last ? list_steps_of(call) : list_steps_in(call.request)) {
+      if (step.item) appends[step.key][*step.item] = &call;
+      if (step.item || !is_last) continue;
+      for (const auto& [item, by] : appends[step.key]) {
+        if (by->is_answered_before(call) && std::ranges::count(step.list, item) == 0) return true;
+      }
+    }
+  }
+  return false;
+}
+
+class ListAppendModel final : public Model {
+ public:
+  explicit ListAppendModel(const ModelOptions& chosen)
+      : Model(chosen, {.oracles = {Oracle::kIsolation},
+                       .weighs_reads = true,
+                       .spans_keys = true,
+                       .has_isolation = true}) {}
+
+  FieldError error() const override {
+    if (options().operations.empty()) return {};
+    return {"operations", "transactions have no `operations`; give each kind as a `request`"};
+  }
+
+  Requests requests() const override {
+    return requests_from(
+        transaction_templates(),
+        {.needs_overlaps = true, .repeats_keys = true, .moves_keys = !options().key_count});
+  }
+
+  std::string request_error(const std::string& line) const override {
+    if (!list_steps_in(line).empty()) return {};
+    return "a request is 'txn' and its steps, each 'read KEY' or 'append KEY NUMBER'";
+  }
+
+  std::string template_error(const std::string& sample) const override {
+    for (const ListStep& step : list_steps_in(sample)) {
+      if (step.item &&
+          step.item->find(final_request_from("{unique}", "").text) == std::string::npos)
+        return "the item of each append must be {unique}";
+    }
+    return Model::template_error(sample);
+  }
+
+  ClientCall call_for(const ClientOperation& operation) const override {
+    ClientCall call = Model::call_for(operation);
+    call.request = operation.request();
+    return call;
+  }
+  bool only_reads(const ClientCall& call) const override {
+    return std::ranges::all_of(list_steps_in(call.request),
+                               [](const ListStep& one) { return !one.item; });
+  }
+
+  std::optional<std::string> expected_instead(const ClientCall& call, const std::string& answer,
+                                              const std::string* letters) const override {
+    std::vector<ListStep> steps = list_steps_in(call.request);
+    const bool has_numbers = answer == "ok" || could_be_written(answer, "[],'\" \t");
+    if (fill_in_lists(answer, steps) && (letters == nullptr || has_numbers)) return std::nullopt;
+    return "a list for each read, such as [1 2] [], or 'ok' if there is none";
+  }
+
+  JepsenForm jepsen_form(const ClientCall& call) const override {
+    return {{},
+            transaction_value_of(call, /*is_end=*/false),
+            transaction_value_of(call, /*is_end=*/true)};
+  }
+
+  std::vector<RedisCommand> redis_commands(const ClientCall& call) const override {
+    std::vector<RedisCommand> commands = {RedisCommand{"MULTI"}};
+    for (const ListStep& step : list_steps_in(call.request)) {
+      commands.push_back(step.item ? RedisCommand{"RPUSH", step.key, *step.item}
+                                   : RedisCommand{"LRANGE", step.key, "0", "-1"});
+    }
+    commands.push_back({"EXEC"});
+    return commands;
+  }
+
+  std::string redis_answer(const ClientCall& call, const RespReply& reply) const override {
+    std::string lists;
+    for (const RespReply& item : reply.items) {
+      if (item.type == '*') add_to_list(lists, " ", "[" + Model::redis_answer(call, item) + "]");
+    }
+    return reply.type != '*' ? reply.describe() : lists.empty() ? "ok" : lists;
+  }
+
+  std::deque<ClientOperation> final_reads(const CallHistory& history) const override {
+    std::set<std::string> keys;
+    for (const ClientCall& call : history) {
+      for (const ListStep& step : list_steps_in(call.request)) {
+        if (step.item) keys.insert(step.key);
+      }
+    }
+    std::deque<ClientOperation> reads;
+    for (const std::string& key : keys) reads.push_back(read_operation("txn read " + key));
+    return reads;
+  }
+
+  Checked check(const CallHistory& history) const override {
+    Checked checked = check_transactions(transactions_of(history), history, options());
+    if (checked.findings.empty() && lacks_an_append(history))
+      checked.remark =
+          "the last reads lack an acknowledged append, which only strict-serializable forbids";
+    return checked;
+  }
+};
+
+}  // namespace
+
+std::unique_ptr<Model> make_list_append(const ModelOptions& options) {
+  return std::make_unique<ListAppendModel>(options);
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,158 @@
+#include "sim/programs/models/model.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <deque>
+#include <set>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/workload/model_workload.h"
+
+namespace tally::sim {
+
+std::set<std::string> Model::operations() const {
+  if (!options_.operations.empty()) return options_.operations;
+  std::set<std::string> all = row().commands;
+  all.insert(row().reader);
+  return all;
+}
+
+FieldError Model::error() const { return operations_error({row().reader}, row().commands); }
+
+FieldError Model::operations_error(const std::set<std::string>& needed,
+                                   std::set<std::string> others) const {
+  const std::set<std::string>& chosen = options_.operations;
+  for (const std::string& one : needed) others.erase(one);
+  const auto exists = [&](const std::string& one) {
+    return needed.contains(one) || others.contains(one);
+  };
+  if (chosen.empty() || (chosen.size() >= 2 && std::ranges::all_of(chosen, exists) &&
+                         std::ranges::includes(chosen, needed)))
+    return {};
+  const char* choice = needed.size() > 1 ? " and any of: " : " and one or more of: ";
+  return {"operations",
+          fmt::format("the operations of this model are {}{}{}", fmt::join(needed, ", "),
+                      others.empty() ? "" : choice, fmt::join(others, ", "))};
+}
+
+FieldError Model::free_clients_error() const {
+  return {"clients.free",
+          "watches, logs and eventual consistency need clients that answer requests"};
+}
+
+Requests Model::requests() const {
+  return requests_from({{row().plain_command}, {row().reader + " {key}", 1, /*is_read=*/true}});
+}
+
+Requests Model::requests_from(std::vector<RequestTemplate> usual, TemplateStyle style) const {
+  if (!options_.requests.empty()) {
+    usual = options_.requests;
+    style = {.needs_overlaps = style.needs_overlaps};
+    for (RequestTemplate& one : usual)
+      one.is_read = only_reads(call_for(read_operation(final_request_from(one.text, "k0").text)));
+  }
+  const auto error_in = [this](const std::string& line) {
+    const bool is_line = !words_in(line).empty() && line.find_first_of("\r\n") == std::string::npos;
+    return is_line ? request_error(line) : "a request is one line of text";
+  };
+  return template_requests(std::move(usual), error_in, style);
+}
+
+std::string Model::request_error(const std::string& line) const {
+  const Call call = decode_call(line).value_or(Call());
+  const std::string command = first_word_of(row().plain_command);
+  if (call.function == row().reader && call.arguments.empty()) return {};
+  const bool needs_number = row().plain_command.ends_with("{small}");
+  if (call.function == command && call.arguments.size() == 1 &&
+      line.find('%') == std::string::npos && !call.arguments[0].empty() &&
+      (!needs_number || whole_number_in(call.arguments[0]))) {
+    return {};
+  }
+  return fmt::format("a request is '{} KEY' or '{} KEY {}'", row().reader, command,
+                     needs_number ? "NUMBER" : "WORD");
+}
+
+ClientCall Model::call_for(const ClientOperation& operation) const {
+  Call call = decode_call(operation.request()).value_or(Call());
+  if (operation.has_counter()) {
+    call = {.key = operation.counter(), .function = operation.get() ? "get" : "add"};
+    if (!operation.get()) call.arguments = {std::to_string(operation.add())};
+  }
+  return {call, {}, encode_call(call), operation.get()};
+}
+
+std::string Model::kind_of(std::string_view request) const {
+  const auto varies = [&](const RequestTemplate& one) {
+    return first_word_of(one.text) != first_word_of(final_request_from(one.text, "k0").text);
+  };
+  std::string word = first_word_of(request);
+  if (std::ranges::any_of(options_.requests, varies))
+    std::erase_if(word, [](char c) { return c >= '0' && c <= '9'; });
+  return printable(word);
+}
+
+JepsenForm Model::jepsen_form(const ClientCall& call) const {
+  std::string_view rest = without_first_word(call.request);
+  std::string key = call.key;
+  if (!key.empty() && !rest.empty()) {
+    key = first_word_of(rest);
+    rest = without_first_word(rest);
+  }
+  const bool has_value = call.is_answered() && call.answer() != "ok";
+  return {key, value_in(rest), value_in(has_value ? call.answer() : rest)};
+}
+
+std::vector<RedisCommand> Model::redis_commands(const ClientCall& call) const {
+  return {words_in(call.request)};
+}
+
+std::string Model::redis_answer(const ClientCall& call, const RespReply& reply) const {
+  if (reply.type != '*') return reply.type == '_' ? "nil" : reply.text;
+  std::string words;
+  for (const RespReply& item : reply.items)
+    add_to_list(words, " ", Model::redis_answer(call, item));
+  return words;
+}
+
+FinalParts Model::final_requests(const Healed& healed) const {
+  return {[&] { return make_final_reads(*this, healed); },
+          [&] { return make_final_command(healed); }};
+}
+
+std::deque<ClientOperation> Model::final_reads(const CallHistory& history) const {
+  std::set<std::string> keys;
+  for (const ClientCall& call : history) {
+    if (!only_reads(call)) keys.insert(call.key);
+  }
+  std::deque<ClientOperation> reads;
+  for (const std::string& key : keys) {
+    ClientOperation& read =
+        reads.emplace_back(read_operation(encode_call({.key = key, .function = row().reader})));
+    read.set_get(only_reads(call_for(read)));
+  }
+  return reads;
+}
+
+void report_checked(const Checked& checked, Findings& findings) {
+  if (!checked.limit.empty()) return findings.give_up(checked.limit);
+  findings.report_all(checked.findings);
+  findings.doubt(checked.doubt);
+  findings.call_vacuous(checked.vacuity);
+  if (!checked.remark.empty()) findings.remark(checked.remark);
+}
+
+ClientOperation read_operation(const std::string& line) {
+  ClientOperation operation;
+  operation.set_get(true);
+  operation.set_request(line);
+  return operation;
+}
+
+bool could_be_written(const std::string& answer, const std::string& letters) {
+  return answer.find_first_not_of(letters + "-0123456789") == std::string::npos;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,165 @@
+// A Model says what clients ask, which answers can be, what is asked after healing, and what is
+// wrong with a history. It knows nothing of processes. A new one is a class in a file of this
+// folder, and a row in model_rows.cpp.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/programs/findings/finding.h"
+#include "sim/programs/models/final_requests.h"
+#include "sim/programs/models/request_templates.h"
+#include "sim/programs/models/words.h"
+#include "sim/workload/resp_reply.h"
+
+namespace tally::sim {
+
+class Model;
+struct ModelOptions;
+
+// What a cluster file can name as its `model`.
+struct ModelRow {
+  std::string name;
+  std::unique_ptr<Model> (*make)(const ModelOptions&);
+  std::string reader = {};              // the function that shows the state of a key
+  std::set<std::string> commands = {};  // all others
+  // As a template, a command that writes without any condition, or "".
+  std::string plain_command = {};
+  const SequentialModel* sequential = nullptr;
+};
+
+std::span<const ModelRow> model_rows();
+
+// What a cluster file says about its model.
+struct ModelOptions {
+  enum class Clients : uint8_t { kDriven, kBuiltIn, kFree };
+
+  const ModelRow* row = nullptr;
+  Clients clients = Clients::kDriven;
+  bool is_eventual = false;
+  Isolation isolation = Isolation::kStrictSerializable;
+  std::set<std::string> operations = {};       // the functions that are drawn; none: the usual ones
+  std::vector<RequestTemplate> requests = {};  // the file's own
+  std::optional<int64_t> key_count = {};
+};
+
+struct FieldError {
+  std::string field = {};
+  std::string reason = {};  // empty if all is well
+};
+
+// What a history shows. The texts are empty unless they apply.
+struct Checked {
+  std::vector<Finding> findings = {};
+  std::string doubt = {};    // why there may be a further finding
+  std::string vacuity = {};  // why it proves nothing
+  std::string limit = {};    // why the model cannot take it
+  std::string remark = {};
+};
+
+// A call as an operation of Jepsen.
+struct JepsenForm {
+  std::string key;  // may be empty
+  Datum invoked;
+  Datum ended;
+  bool has_missed = false;  // it has found nothing to do, which Jepsen calls a failure
+};
+
+using RedisCommand = std::vector<std::string>;
+
+// The defaults are for requests of the form FUNCTION KEY ARGUMENT...
+class Model {
+ public:
+  struct Traits {
+    std::vector<Oracle> oracles = {};  // of its findings
+    bool reads_at_own_node = false;    // so its final requests reach every node
+    bool weighs_reads = false;         // its templates decide how many requests are reads
+    bool spans_keys = false;           // a request can have several
+    bool has_isolation = false;
+    bool explains_stalls = false;  // a finding is the likely cause if the final requests fail
+  };
+
+  virtual ~Model() = default;
+  const ModelOptions& options() const { return options_; }
+  const ModelRow& row() const { return *options_.row; }
+  const Traits& traits() const { return traits_; }
+  // Says what is wrong with the options. The other functions require that nothing is.
+  virtual FieldError error() const;
+
+  // ---- Requests
+
+  virtual Requests requests() const;
+  // Says why a line is no request, or returns "".
+  virtual std::string request_error(const std::string& line) const;
+  // The same for one of the file's own templates, with its placeholders filled in.
+  virtual std::string template_error(const std::string& sample) const {
+    return requests().error(sample);
+  }
+  // Returns the line that a client gets, and its parts.
+  virtual ClientCall call_for(const ClientOperation& operation) const;
+  virtual bool only_reads(const ClientCall& call) const { return call.function == row().reader; }
+  // Requests are counted by their first words.
+  std::string kind_of(std::string_view request) const;
+  // Each run has a model of its own, which these two tell of every call. A session is one client
+  // program, which has ended `end_count` times. `index` is the position in the history.
+  virtual void on_send(size_t /*session*/, uint64_t /*end_count*/, ClientCall& /*call*/) {}
+  virtual void on_end(size_t /*session*/, size_t /*index*/, const ClientCall& /*call*/) {}
+
+  // ---- Answers
+
+  // If no state could give `answer`, returns what can be, such as "'true' or 'false'". `letters`
+  // are those of all values that clients have sent. Null: a read may answer anything.
+  virtual std::optional<std::string> expected_instead(const ClientCall& call,
+                                                      const std::string& answer,
+                                                      const std::string* letters) const = 0;
+  virtual JepsenForm jepsen_form(const ClientCall& call) const;
+  // The history in Tally's own format, which only counters have.
+  virtual History counter_history(const CallHistory& /*history*/) const { return {}; }
+  // What the built-in client sends, and what a client program would print for the last reply.
+  virtual std::vector<RedisCommand> redis_commands(const ClientCall& call) const;
+  virtual std::string redis_answer(const ClientCall& call, const RespReply& reply) const;
+
+  // ---- After healing
+
+  // By default: final_reads(), the file's requests with `at_end`, and one command.
+  virtual FinalParts final_requests(const Healed& healed) const;
+  // One for each key that may have changed.
+  virtual std::deque<ClientOperation> final_reads(const CallHistory& history) const;
+  // Returns true if this answered final read must be sent again.
+  virtual bool has_more_to_read(const ClientCall& /*read*/) const { return false; }
+
+  // REQUIRES: all requests and answers have the forms of the model.
+  virtual Checked check(const CallHistory& history) const = 0;
+
+ protected:
+  Model(ModelOptions options, Traits traits)
+      : options_(std::move(options)), traits_(std::move(traits)) {}
+
+  // The file's `operations`, or else the reader and all commands.
+  std::set<std::string> operations() const;
+  FieldError operations_error(const std::set<std::string>& needed,
+                              std::set<std::string> others) const;
+  FieldError free_clients_error() const;
+  // Draws from the file's own templates, or else from `usual`. The model must outlive the result.
+  Requests requests_from(std::vector<RequestTemplate> usual, TemplateStyle style = {}) const;
+
+ private:
+  const ModelOptions options_;
+  const Traits traits_;
+};
+
+std::unique_ptr<Model> make_model(const ModelOptions& options);
+
+void report_checked(const Checked& checked, Findings& findings);
+ClientOperation read_operation(const std::string& line);
+// Returns true if `answer` has only these letters, and those of numbers.
+bool could_be_written(const std::string& answer, const std::string& letters);
+
+}  // namespace tally::sim

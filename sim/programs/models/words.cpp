@@ -1,0 +1,52 @@
+#include "sim/programs/models/words.h"
+
+#include <charconv>
+#include <iterator>
+#include <sstream>
+
+#include "core/text.h"
+#include "core/user_text.h"
+
+namespace tally::sim {
+
+std::optional<int64_t> whole_number_in(const std::string& text) {
+  int64_t value = 0;
+  const char* end = text.data() + text.size();
+  const auto [stop, code] = std::from_chars(text.data(), end, value);
+  return code == std::errc() && stop == end ? std::optional(value) : std::nullopt;
+}
+
+std::vector<std::string> words_in(const std::string& text) {
+  std::istringstream stream(text);
+  return {std::istream_iterator<std::string>(stream), {}};
+}
+
+std::string in_small_letters(std::string_view text) {
+  std::string small(text);
+  for (char& c : small) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return small;
+}
+
+std::string first_word_of(std::string_view text) {
+  return std::string(trimmed(text).substr(0, trimmed(text).find(' ')));
+}
+
+std::string_view without_first_word(std::string_view text) {
+  return trimmed(trimmed(text).substr(first_word_of(text).size()));
+}
+
+Datum value_in(std::string_view text) {
+  std::optional<std::vector<Datum>> data = data_in(text);
+  const bool has_comment = text.find(';') != std::string_view::npos;
+  if (!data || has_comment) return {Datum::Kind::kString, std::string(text)};
+  if (data->size() > 1) return {Datum::Kind::kList, {}, std::move(*data)};
+  return data->empty() ? Datum() : std::move(data->front());
+}
+
+Datum list_in(const std::string& text) {
+  Datum list{Datum::Kind::kList};
+  for (const std::string& word : words_in(text)) list.items.push_back(value_in(word));
+  return list;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,45 @@
+// NodeDelays carries out DELAY_THREADS on one node.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "sim/programs/machines/program.h"
+
+namespace tally::sim {
+
+// A story has the stacks of its delays if there are only so many.
+inline constexpr size_t kShownDelaysMax = 3;
+
+// The delays of all nodes.
+struct DelayRecord {
+  std::vector<Fault> singles;  // see RunRecord
+  std::vector<Stack> stacks;
+};
+
+class NodeDelays {
+ public:
+  NodeDelays(Programs& programs, Program& program, DelayRecord& record)
+      : programs_(programs), program_(program), record_(record) {}
+
+  bool begin(const Fault& fault);
+  // Returns true if a thread can go on now.
+  bool end(const Fault& fault);
+  uint64_t count_of(const Fault& fault) const;
+  // See MachineOptions::on_delay.
+  void on_delay(const DelayOrder& order, int64_t begin_ms, int tid);
+
+ private:
+  struct DelayFault {
+    int64_t from_ms = 0;
+    uint64_t count = 0;
+  };
+
+  Programs& programs_;
+  Program& program_;
+  DelayRecord& record_;
+  std::map<int64_t, DelayFault> faults_;  // by their ids
+};
+
+}  // namespace tally::sim

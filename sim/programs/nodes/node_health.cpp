@@ -1,0 +1,132 @@
+// The part of ProcessHost that says whether its node works, and whether it may end.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/programs/nodes/process_host.h"
+
+namespace tally::sim {
+
+bool ProcessHost::is_up() const {
+  const Launch& launch = program_.launch();
+  // Without these fields, only the clients judge a program that does not end after SIGTERM.
+  const bool is_watched = launch.probe || !launch.ready_when.empty();
+  return has_node() && operator_.kills_at() == kNever &&
+         (life_.phase == Phase::kReady || !is_watched);
+}
+
+void ProcessHost::check() {
+  operator_.set_checking(program_.launch().probe || !is_up() || failed_start_count_ > 0);
+  if (operator_.is_checking()) run_soon();
+}
+
+std::string ProcessHost::complaint() const {
+  const std::optional<Replacement::Setback>& setback = replacement_.last_setback();
+  const std::optional<Errand>& probe = operator_.probe();
+  std::string text;
+  if (preparing_) {
+    text = "is not prepared: " + preparing_->failure_text();
+  } else if (is_stuck_in_replacement()) {
+    text = "is not replaced: " + (setback ? setback->text : "its commands have not ended");
+  } else if (failed_start_count_ > 1 && (!has_node() || settling_time_left() > Duration(0))) {
+    text = fmt::format("has failed at its last {} starts: it {}{}", failed_start_count_, exit_text_,
+                       program_.last_words());
+  } else if (!has_node()) {
+    text = fmt::format("is down: it {}{}", exit_text_, program_.last_words());
+  } else if (life_.phase == Phase::kAskedToStop && !is_up()) {
+    text = "has not ended after SIGTERM" + program_.last_words();
+  } else if (life_.phase == Phase::kStarting) {
+    text = fmt::format("has not printed {} (ready_when) in a whole line{}",
+                       excerpt(program_.launch().ready_when), program_.last_words());
+  } else {
+    text = "is no working member: " + (probe ? probe->failure_text() : "its probe has not run");
+  }
+  return has_damaged_disk() ? "has a damaged disk, and " + text : text;
+}
+
+std::string ProcessHost::symptom() const {
+  if (preparing_) return preparing_->symptom();
+  if (is_stuck_in_replacement())
+    return replacement_.last_setback() ? replacement_.last_setback()->symptom
+                                       : "it is not replaced";
+  if (is_up() && operator_.probe()) return operator_.probe()->symptom();
+  if (!has_node()) return program_.symptom();
+  if (life_.phase == Phase::kAskedToStop) return "it does not end after SIGTERM";
+  const std::string error = program_.log().symptom(life_.started_at);
+  return error.empty() ? "a node is not up" : error;
+}
+
+bool ProcessHost::has_fallen_silent() const {
+  const auto has_asked = [&](const Program* client) {
+    return client->number() >= programs_.node_count() &&
+           client->recorder().contact_with(number()).last_at >
+               life_.started_at + programs_.setup.starts_within;
+  };
+  const std::optional<VirtualTime> answered_at = program_.recorder().answered_at();
+  return answered_at && answered_at < life_.started_at &&
+         std::ranges::any_of(programs_.all, has_asked);
+}
+
+bool ProcessHost::has_met_disk_error() const {
+  return program_.machine().disk_trouble_count() > life_.earlier_disk_trouble_count;
+}
+
+// A new member that has run for a while speaks for itself.
+bool ProcessHost::is_stuck_in_replacement() const {
+  if (replacement_.stage() != Stage::kJoining) return replacement_.is_under_way();
+  return replacement_.last_setback() && settling_time_left() > Duration(0);
+}
+
+// Without a probe, only time tells a start that works from one that will fail again.
+Duration ProcessHost::settling_time_left() const {
+  const ClusterSetup& setup = programs_.setup;
+  return life_.started_at + std::min(setup.starts_within, setup.recovers_within / 3) -
+         programs_.now();
+}
+
+void ProcessHost::judge_exit() {
+  exit_text_ = program_.exit_text();
+  const std::optional<ProgramExit> exit = program_.machine().exit();
+  const bool may_exit = program_.launch().may_exit;
+  // Nothing excuses a crash, which failures_ will report.
+  if (failures_.has_crash() && (has_met_disk_error() || has_damaged_disk() || may_exit)) return;
+  if (has_met_disk_error()) {
+    exit_text_ += ", as it may after a full or failing disk";
+    programs_.findings.remark("a server ends after a full or failing disk, and is started again");
+    return;
+  }
+  if (life_.phase == Phase::kAskedToStop || !exit) return;
+  if (has_damaged_disk() && (!may_exit || exit->code != 0 || exit->signal != 0)) {
+    exit_text_ += ", as it may with a damaged disk";
+    disk_state_ = DiskState::kCondemned;
+    programs_.findings.remark("a server stops after damage, and gets a new disk");
+    return;
+  }
+  if (replacement_.excuse(*exit)) {
+    exit_text_ += ", as it may while it is replaced";
+    return;
+  }
+  if (may_exit) {
+    programs_.findings.remark("a server ends as may_exit allows, and is started again");
+    const bool has_failed = exit->code != 0 || exit->signal != 0;
+    failed_start_count_ =
+        has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
+    return;
+  }
+  const Duration age = programs_.now() - life_.started_at;
+  const char* rule = "a process ends without a cause";
+  if (age < programs_.setup.starts_within) {
+    rule = start_count() == 1 ? "a server does not start" : "a server does not start again";
+  }
+  program_.blame(
+      {.oracle = Oracle::kProcess,
+       .rule = rule,
+       .message = fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
+                              start_count() == 1 ? "start" : "restart", program_.last_words()),
+       .symptom = failures_.with_first_line(program_.symptom())},
+      programs_.now(), programs_.now() - std::min(age, ms(100)));
+}
+
+}  // namespace tally::sim

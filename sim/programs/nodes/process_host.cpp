@@ -1,0 +1,324 @@
+#include "sim/programs/nodes/process_host.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "core/text.h"
+#include "sim/world/sim_tcp.h"
+
+namespace tally::sim {
+namespace {
+
+constexpr int kSigterm = 15;
+
+FileDamage file_damage_of(const Fault& fault) {
+  FileDamage damage{.prefix = fault.file(),
+                    .place = static_cast<uint64_t>(fault.place()),
+                    .block_bytes = static_cast<uint64_t>(fault.block_bytes())};
+  switch (fault.kind() == CUT_FILE ? Fault::CUT : fault.damage()) {
+    case Fault::BIT: damage.kind = FileDamage::Kind::kBit; break;
+    case Fault::ZEROS: damage.kind = FileDamage::Kind::kZeros; break;
+    case Fault::GARBAGE: damage.kind = FileDamage::Kind::kGarbage; break;
+    case Fault::CUT: damage.kind = FileDamage::Kind::kCut; break;
+    case Fault::MISSING: damage.kind = FileDamage::Kind::kMissing; break;
+  }
+  return damage;
+}
+
+}  // namespace
+
+ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t number)
+    : Host(programs.env, number),
+      programs_(programs),
+      records_(records),
+      program_(programs, number, &disk_, [this](int /*descriptor*/, std::string_view line) {
+        read_log(line);
+        return true;
+      }) {
+  program_.on_setup_complete([this] { become_ready(); });
+  program_.on_step([this](StepType type, std::string_view text) {
+    return steps_.on_program_step(programs_.now(), type, text);
+  });
+  program_.on_delay([this](const auto&... delay) { delays_.on_delay(delay...); });
+  program_.on_crash([this](const Crash& crash) {
+    return failures_.take(crash, has_met_disk_error() || has_damaged_disk());
+  });
+}
+
+// ---- Starts
+
+void ProcessHost::create_node() {
+  notes_.clear();
+  life_ = {};
+  operator_.on_start();
+  if (disk_state_ == DiskState::kCondemned) {
+    lose_disk();
+    programs_.say(number(), "gets a new disk");
+  }
+  if (replacement_.resume()) {
+    replace_disk();
+    programs_.say(number(), "gets a new disk");
+  }
+  if (replacement_.stage() == Stage::kRemoving) return run_soon();
+  const std::optional<ProgramStart>& prepare = operator_.launch().prepare;
+  if (!is_unprepared() || !prepare) return start_program();
+  ProgramStart start = *prepare;
+  start.environment.push_back(fmt::format("TALLY_DISK={}", disk_count_));
+  const ClusterSetup& setup = programs_.setup;
+  const Duration limit = disk_count_ == 1 ? setup.set_up_attempt_max() : setup.recovers_within / 2;
+  preparing_.emplace(programs_, program_, std::move(start), Errand::Rules{"prepare", limit});
+  is_shielded_ = true;
+  run_soon();
+}
+
+Time ProcessHost::continue_preparing() {
+  if (!preparing_) return kNever;
+  const uint64_t failure_count = preparing_->failure_count();
+  const Time next = preparing_->step(now());
+  if (preparing_->failure_count() > failure_count) disk_.wipe();
+  if (!preparing_->has_succeeded()) return next;
+  preparing_.reset();
+  program_.machine().sync();
+  disk_state_ = DiskState::kSound;
+  is_shielded_ = false;
+  start_program();
+  return now();
+}
+
+void ProcessHost::become_ready() {
+  has_been_up_ = true;
+  if (life_.phase == Phase::kStarting) life_.phase = Phase::kReady;
+}
+
+void ProcessHost::ask_to_stop() {
+  const ImagePtr& image = operator_.launch().start.image;
+  life_.phase = Phase::kAskedToStop;
+  program_.machine().send_signal(image ? image->config.stop_signal : kSigterm);
+}
+
+void ProcessHost::start_program() {
+  if (replacement_.stage() == Stage::kAdding) {
+    replacement_.start_command();
+    return run_soon();
+  }
+  operator_.on_start();
+  const Launch& launch = operator_.launch();
+  ProgramStart start = launch.start;
+  // An operator would repeat a first start that has not come to its end.
+  const bool joins = replacement_.stage() == Stage::kJoining && launch.member;
+  if (joins || !has_been_up_) {
+    const auto& more = joins ? launch.member->join_arguments : launch.first_start;
+    start.arguments.insert(start.arguments.end(), more.begin(), more.end());
+  }
+  life_ = {.started_at = programs_.now(),
+           .earlier_disk_trouble_count = program_.machine().disk_trouble_count()};
+  if (launch.ready_when.empty()) become_ready();
+  notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
+  if (!program_.start(start)) refusal_ = "its program cannot be loaded";
+  run_soon();
+}
+
+void ProcessHost::destroy_node() {
+  program_.machine().kill();
+  failures_.report();
+  if (program_.machine().has_synced_in_root())
+    programs_.findings.remark_once(
+        "a server syncs files outside its volumes, which each start loses");
+  operator_.on_end();
+  preparing_.reset();
+  replacement_.drop_command();
+  is_shielded_ = false;
+}
+
+// ---- Steps
+
+void ProcessHost::run_soon() {
+  if (has_process()) set_deadline(now());
+}
+
+void ProcessHost::run_node() {
+  notes_.clear();
+  if (steps_.waits_at(programs_.now())) return set_deadline(now() + us(1));
+  if (operator_.kill_if_due(now())) {
+    exit_text_ = "is killed by its operator";
+    return;
+  }
+  Time next = std::min(program_.run(now()), operator_.kills_at());
+  if (is_crashing()) return;
+  if (!has_process()) return judge_exit();
+  next = std::min({next, continue_preparing(), continue_watching()});
+  next = std::min(next, continue_replacement());
+  if (has_process()) set_deadline(std::min(next, continue_operating()));
+}
+
+Time ProcessHost::continue_watching() {
+  const std::optional<Duration> left = failures_.time_left();
+  if (left > Duration(0)) return now() + *left;
+  if (left) failures_.report();
+  return kNever;
+}
+
+Time ProcessHost::continue_replacement() {
+  if (!replacement_.has_command()) return kNever;
+  const Time next = replacement_.run_command(now());
+  if (replacement_.has_command()) return next;
+  if (replacement_.stage() == Stage::kJoining) {
+    operator_.set_checking(true);
+    program_.machine().sync();
+    start_program();
+    return now();
+  }
+  exit_text_ = replacement_.stage() == Stage::kRemoved ? "is no member any more, and is stopped"
+                                                       : "will be removed again";
+  program_.machine().kill();
+  return kNever;
+}
+
+Time ProcessHost::continue_operating() {
+  Time next = operator_.run_actions(now());
+  if (!operator_.is_checking() || !is_up()) return next;
+  const Duration left = failed_start_count_ > 0 ? settling_time_left() : Duration(0);
+  next = std::min(next, operator_.run_check(now(), now() + left));
+  if (!operator_.is_checking() && replacement_.stage() == Stage::kJoining) {
+    replacement_.end();
+    if (!has_damaged_disk()) first_start_after_damage_ = 0;
+  }
+  return next;
+}
+
+void ProcessHost::read_log(std::string_view line) {
+  const Launch& launch = program_.launch();
+  failures_.on_line(line);
+  if (programs_.reads_half_lines) return;
+  if (life_.phase != Phase::kReady && line_has(line, launch.ready_when)) become_ready();
+  if (launch.leads_when.empty() || !line_has(line, launch.leads_when)) return;
+  life_.election = ++records_.election_count;
+  notes_.push_back({NoteKind::became_leader, kNoNode, life_.election, 0});
+}
+
+Effects ProcessHost::step_effects() const {
+  if (notes_.empty()) return {};
+  if (notes_.back().kind == NoteKind::became_leader) return {{"says that it leads"}};
+  return {{"runs " + printable(operator_.launch().start.arguments[0])}};
+}
+
+// ---- Faults, and the operator
+
+void ProcessHost::jump_clock(Duration by) {
+  program_.machine().jump_wall_clock(by);
+  run_soon();
+}
+
+void ProcessHost::set_seed(uint64_t seed) {
+  Host::set_seed(seed);
+  program_.machine().set_seed(machine_seed(seed, number()));
+}
+
+void ProcessHost::replace_disk() {
+  disk_.wipe();
+  ++disk_count_;
+  disk_state_ = program_.launch().prepare ? DiskState::kBlank : DiskState::kSound;
+}
+
+void ProcessHost::lose_disk() {
+  replace_disk();
+  replacement_.on_lost_disk();
+}
+
+bool ProcessHost::begin_replacement() {
+  if (!replacement_.begin()) return false;
+  first_start_after_damage_ = start_count() + 1;
+  if (has_node()) run_soon();
+  return true;
+}
+
+void ProcessHost::write_back() {
+  program_.machine().sync();
+  program_.machine().set_harsh_disk(env_.params.disk().harsh());
+}
+
+std::string ProcessHost::damage(const Fault& fault) {
+  std::string what = "its disk is wiped";
+  if (fault.kind() == WIPE) {
+    lose_disk();
+  } else {
+    what = printable(program_.machine().damage(file_damage_of(fault)));
+    if (!what.empty() && disk_state_ == DiskState::kSound) disk_state_ = DiskState::kDamaged;
+  }
+  // A program does not say when it has made up for a loss, so only a replacement ends this.
+  if (!what.empty()) first_start_after_damage_ = start_count() + 1;
+  return what;
+}
+
+bool ProcessHost::begin_fault(const Fault& fault) {
+  if (fault.kind() == UPGRADE) return can_upgrade();
+  if (fault.kind() == NEW_DISK) return begin_replacement();
+  if (fault.kind() == DELAY_THREADS) return delays_.begin(fault);
+  if (!has_node()) return false;
+  run_soon();
+  switch (fault.kind()) {
+    case STOP: ask_to_stop(); return true;
+    case STALL_THREADS:
+      program_.machine().stall_thread(static_cast<uint64_t>(fault.place()));
+      return true;
+    case RESET_CLIENTS: {
+      size_t count = 0;
+      for (uint32_t from = programs_.node_count(); from < env_.tcp->machine_count(); ++from) {
+        count += env_.tcp->reset_connections(from, number());
+      }
+      return count > 0;
+    }
+    case ACTION: operator_.begin_action(fault.action()); return true;
+    default: return false;
+  }
+}
+
+void ProcessHost::end_fault(const Fault& fault) {
+  if (fault.kind() == DELAY_THREADS && delays_.end(fault)) run_soon();
+  if (fault.kind() != STALL_THREADS) return;
+  program_.machine().release_threads();
+  run_soon();
+}
+
+void ProcessHost::kill_at(Time at, const char* remark) {
+  if (at >= operator_.kills_at()) return;
+  operator_.kill_at(at, remark);
+  run_soon();
+}
+
+void ProcessHost::upgrade() {
+  operator_.upgrade();
+  programs_.findings.remark("a node is upgraded");
+  programs_.say(number(), has_node() ? "gets SIGTERM for its upgrade" : "will start upgraded");
+  if (has_node()) {
+    kill_at(now() + programs_.setup.recovers_within / 3,
+            "a server does not end for its upgrade, and is killed");
+    ask_to_stop();
+  }
+  check();
+}
+
+void ProcessHost::restart_after_disk_error() {
+  if (!has_node() || !has_met_disk_error()) return;
+  programs_.say(number(), "has met a full or failing disk, so its operator restarts it");
+  kill_at(now(),
+          "a server that has met a full or failing disk is killed at healing, and started again");
+}
+
+bool ProcessHost::replace_if_damaged() {
+  constexpr const char* kRemark = "a server does not work after damage, and gets a new disk";
+  if (has_passed() || disk_state_ != DiskState::kDamaged) return false;
+  programs_.say(number(), complaint());
+  disk_state_ = DiskState::kCondemned;
+  if (has_node()) {
+    kill_at(now(), kRemark);
+  } else {
+    programs_.findings.remark(kRemark);
+  }
+  return true;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,396 @@
+#include "sim/programs/search/program_planner.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "core/user_text.h"
+#include "sim/plan/declared.h"
+#include "sim/plan/draw_plan.h"
+#include "sim/plan/fault_kinds.h"
+#include "sim/plan/general_scenario.h"
+#include "sim/plan/levels.h"
+#include "sim/plan/param_drawer.h"
+#include "sim/plan/plan.h"
+#include "sim/plan/step_faults.h"
+#include "sim/programs/search/gray_failures.h"
+#include "sim/programs/search/seed_themes.h"
+#include "sim/world/stages.h"
+
+namespace tally::sim {
+namespace {
+
+// draw_plan() numbers its faults from 1, and never gets this far.
+constexpr uint64_t kUpgradeFaultId = 2'000'000;
+constexpr uint64_t kFirstStartFaultId = 3'000'000;
+constexpr uint64_t kDelayFaultId = 4'000'000;
+
+bool is_made_by_its_faults(const Scenario& scenario) {
+  return !scenario.fault().empty() && scenario.group() != SNAPSHOT &&
+         !scenario.params().has_network() &&
+         std::ranges::none_of(scenario.fault(), &Fault::permanent);
+}
+
+// Programs have a pace of their own, so only the faults are kept, and stretched to that pace.
+void keep_only_faults(int64_t election_ms, Scenario& scenario) {
+  const Params written = scenario.params();
+  const auto stretched = [&](int64_t ms) {
+    const int64_t from_ms = written.raft().election_timeout_ms();
+    return (ms * election_ms + from_ms - 1) / from_ms;
+  };
+  const auto stretch_times = [&](google::protobuf::Message& message) {
+    const auto& access = *message.GetReflection();
+    std::vector<const google::protobuf::FieldDescriptor*> fields;
+    access.ListFields(message, &fields);
+    for (const auto* field : fields) {
+      if (!std::string(field->name()).ends_with("_ms")) continue;
+      access.SetInt64(&message, field, stretched(access.GetInt64(message, field)));
+    }
+  };
+  for (Fault& fault : *scenario.mutable_fault()) {
+    stretch_times(fault);
+    stretch_times(*fault.mutable_trigger());
+  }
+  scenario.clear_operation();
+  scenario.clear_params();
+  scenario.mutable_params()->set_duration_ms(stretched(written.duration_ms()));
+}
+
+// Real servers are tuned for a data centre, whatever their election timeout is.
+// `boot` draws what cannot change after a boot.
+void draw_data_centre(const ParamDrawer& drawer, const ParamDrawer& boot, int64_t election_ms,
+                      Params& params) {
+  const int64_t slowest_us = election_ms * 1000 / 20;
+  Params::Network& network = *params.mutable_network();
+  network.set_latency_us_max(
+      std::min(slowest_us, drawer.one_of("network.latency", {200, 1000, 1000, 10'000})));
+  network.set_latency_us_min(network.latency_us_max() / 4);
+  network.set_loss_ppm(drawer.one_of("network.loss_ppm", {0, 0, 0, 1000}));
+  network.set_duplicate_ppm(drawer.one_of("network.duplicate_ppm", {0, 0, 1000, 50000}));
+  network.set_heavy_tail_ppm(drawer.one_of("network.heavy_tail_ppm", {0, 0, 1000, 20000}));
+  Params::Tcp& tcp = *params.mutable_tcp();
+  tcp.set_buffer_bytes(boot.one_of("tcp.buffer_bytes", {16'384, 262'144, 1'048'576}));
+  tcp.set_split_percent(drawer.one_of("tcp.split_percent", {0, 10, 30}));
+  Params::Disk& disk = *params.mutable_disk();
+  disk.set_sync_us_max(std::min(slowest_us, drawer.one_of("disk.latency", {500, 2000, 10'000})));
+  disk.set_sync_us_min(disk.sync_us_max() / 5);
+  disk.set_written_back(has_stages(params) && drawer.chance("disk.written_back", 85));
+  params.mutable_clock()->set_offset_ms_max(boot.one_of("clock.offset_ms_max", {0, 20, 20, 20}));
+  params.mutable_clock()->set_rate_ppm_max(boot.one_of("clock.rate_ppm_max", {0, 100, 500}));
+}
+
+// Each seed switches about half of the kinds off. Returns true if it favours gray failures.
+bool draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& params) {
+  const auto has = [&](FaultKind kind) { return can_be_drawn(subject, params, kind); };
+  Params::Faults& faults = *params.mutable_faults();
+  std::vector<FaultKind> sure;
+  std::vector<FaultKind> all;
+  for (const FaultKind kind : random_kinds()) {
+    if (!has(kind)) continue;
+    // A file lists damage and actions on purpose, and they must not drown among the other kinds.
+    const int64_t factor = traits_of(kind).damages_disk || kind == ACTION ? 4 : 1;
+    if (kind != DELAY_THREADS)  // which a theme switches on
+      set_weight(faults, kind, factor * drawer.one_of("own." + fault_name(kind), {0, 0, 1, 4}));
+    all.push_back(kind);
+    if (traits_of(kind).always_takes_effect) sure.push_back(kind);
+  }
+  if (sure.empty()) sure = all;
+  const auto is_on = [&](FaultKind kind) { return weight_of(faults, kind) > 0; };
+  if (std::ranges::none_of(sure, is_on)) {
+    set_weight(faults, sure[scale(drawer.bits("own.sure"), sure.size())], 1);
+  }
+  // Replicas hide a missing sync from every other fault.
+  if (has(CRASH_ALL) && drawer.chance("faults.crash_all", 25)) faults.set_crash_all(10);
+  if (!std::ranges::all_of(kGrayFailureKinds, has) || !drawer.chance("faults.gray", 33))
+    return false;
+  for (const FaultKind kind : kGrayFailureKinds) set_weight(faults, kind, 1);
+  faults.set_length_ms_max(5 * params.raft().election_timeout_ms());
+  return true;
+}
+
+// The times in a scenario that names no boot count as they do without one. And faults or requests
+// in the first start make it a boot of its own.
+int64_t boot_seed_for(const Scenario& asked, uint64_t seed, bool disturbs_first_start) {
+  const Params& given = asked.params();
+  if (given.has_boot_seed()) return given.boot_seed();
+  if (given.faults().has_first_start()) disturbs_first_start = given.faults().first_start() > 0;
+  const bool has_times = asked.has_seed() || !asked.fault().empty() || !asked.operation().empty();
+  // A boot would be calm, whatever the scenario says.
+  if (disturbs_first_start || ((has_times || given.has_network()) && !asked.swarm())) return 0;
+  return static_cast<int64_t>(seed / kSeedsPerBoot + 1);
+}
+
+// A first start has few steps, and they come soon. So these faults are short, and most are early.
+void add_first_start_faults(const Subject& subject, uint64_t seed, const Params& params,
+                            std::vector<Fault>& plan) {
+  if (params.faults().first_start() == 0) return;
+  const int64_t election_ms = params.raft().election_timeout_ms();
+  uint64_t fault_id = kFirstStartFaultId;
+  const auto add = [&](int64_t count, std::vector<FaultKind> kinds, bool waits_for_step) {
+    std::erase_if(kinds, [&](FaultKind kind) {
+      return weight_of(params.faults(), kind) == 0 || !can_be_drawn(subject, params, kind);
+    });
+    for (; count > 0 && !kinds.empty(); --count, ++fault_id) {
+      const ParamDrawer drawer(draw(seed, fault_id));
+      const PlanStyle style{.kinds = {kinds[scale(drawer.bits("kind"), kinds.size())]}};
+      int64_t at_ms =
+          drawer.between("at", 1, 1 + 3 * election_ms / drawer.one_of("span", {1, 3, 10, 100}));
+      if (waits_for_step && drawer.chance("from the start", 60)) at_ms = 0;
+      Fault& fault =
+          plan.emplace_back(draw_fault(seed, params, style, fault_id, at_ms, at_ms + election_ms));
+      fault.set_id(std::ssize(plan));
+      fault.mutable_trigger()->set_first_start(true);
+      if (waits_for_step || fault.kind() == CRASH_POINT)
+        aim_at_rare_step(seed, 3 * election_ms, fault);
+    }
+  };
+  add(params.faults().first_start(), {CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION},
+      false);
+  add(std::min<int64_t>(params.faults().rare_paths(), 3),
+      {KILL, KILL, KILL, CRASH, SYNC_FAILS, DISK_FULL}, true);
+}
+
+// One fault lasts as long as all others, on all nodes. Some races need the very first requests.
+void add_delays(uint64_t seed, const Params& params, std::vector<Fault>& plan) {
+  const int64_t at_ms = has_stages(params) && ParamDrawer(seed).chance("races.early", 30)
+                            ? 0
+                            : params.faults().calm_start_ms();
+  if (at_ms >= params.duration_ms()) return;
+  Fault& fault = plan.emplace_back(draw_fault(seed, params, {.kinds = {DELAY_THREADS}},
+                                              kDelayFaultId, at_ms, params.duration_ms()));
+  fault.set_id(std::ssize(plan));
+  fault.clear_duration_ms();
+}
+
+class ProgramPlanner final : public Planner {
+ public:
+  explicit ProgramPlanner(std::shared_ptr<const ClusterSetup> setup) : setup_(std::move(setup)) {}
+
+  std::optional<std::string> adapt(const Subject& subject, Scenario& built_in) const override {
+    if (auto misfit = generalize(subject, built_in)) return misfit;
+    if (built_in.params().nodes() != node_count() || built_in.params().spares() > 0) {
+      return fmt::format("it needs {} nodes, and this system has {}", built_in.params().nodes(),
+                         node_count());
+    }
+    if (!is_made_by_its_faults(built_in)) return "it needs settings of Tally's nodes or messages";
+    keep_only_faults(election_ms(), built_in);
+    return std::nullopt;
+  }
+
+  std::optional<std::string> misfit_of(const Subject& subject, const Fault& fault) const override {
+    return general_misfit_of(subject, fault);
+  }
+
+  void adjust(Params& params) const override {
+    params.set_nodes(node_count());
+    params.set_duration_ms(calm_start_ms(params) + 7 * election_ms());
+    params.mutable_raft()->set_election_timeout_ms(election_ms());
+    params.mutable_raft()->set_heartbeat_ms(std::max<int64_t>(1, election_ms() / 10));
+    params.mutable_clock()->set_offset_ms_max(20);
+    Params::Workload& workload = *params.mutable_workload();
+    workload.set_clients(setup_->client_count);
+    workload.set_attempt_timeout_ms(setup_->answers_within / ms(1));
+    workload.set_operation_timeout_ms(setup_->answers_within / ms(1));
+    workload.set_think_us_max(election_ms() * 500);
+    obey_requests(workload);
+  }
+
+  // Runs are costly, so they are short and dense.
+  Params draw(const Subject& subject, const Scenario& asked, uint64_t seed) const override {
+    Params params = calm();
+    const ParamDrawer drawer(seed);
+    Params::Faults& faults = *params.mutable_faults();
+    const bool disturbs_first_start = asked.swarm() && drawer.chance("faults.first_start", 12);
+    if (asked.swarm() && setup_->shows_readiness()) {
+      faults.set_first_start(disturbs_first_start ? drawer.between("count", 1, 2) : 0);
+    }
+    params.set_boot_seed(boot_seed_for(asked, seed, disturbs_first_start));
+    if (!asked.swarm()) {
+      if (!asked.params().has_boot_seed()) adjust(params);
+      return params;
+    }
+    draw_data_centre(
+        drawer,
+        has_stages(params) ? ParamDrawer(static_cast<uint64_t>(params.boot_seed())) : drawer,
+        election_ms(), params);
+    int64_t window_ms = election_ms() * drawer.one_of("duration_ms", {3, 4, 4, 5, 6, 6, 8, 12});
+    faults.set_calm_start_ms(calm_start_ms(params));
+    faults.set_calm_end_ms(election_ms() / 2);
+    faults.set_interval_ms(election_ms() * drawer.one_of("faults.interval_ms", {6, 10, 16}) / 10);
+    faults.set_length_ms_max(election_ms() * drawer.one_of("faults.length_ms_max", {1, 3, 4}));
+    faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 30}));
+    const bool is_gray = draw_weights(subject, drawer, params);
+    if (is_gray) window_ms = std::max(window_ms, 6 * election_ms());
+    if (faults.upgrade() > 0) window_ms += election_ms() * node_count();
+    params.set_duration_ms(faults.calm_start_ms() + window_ms + faults.calm_end_ms());
+    Params::Workload& workload = *params.mutable_workload();
+    workload.set_names(drawer.one_of("workload.names", {1, 2, 4}));
+    workload.set_get_percent(drawer.one_of("workload.get_percent", {30, 50}));
+    workload.set_think_us_max(election_ms() *
+                              drawer.one_of("workload.think_us_max", {100, 200, 400}));
+    if (!is_gray) draw_themes(subject, *setup_, drawer, params);
+    if (has_own_requests() || setup_->model->traits().spans_keys)
+      workload.set_names(workload.names() + 1);
+    obey_requests(workload);
+    return params;
+  }
+
+  std::vector<Fault> draw_faults(const Subject& subject, const Scenario& /*asked*/, uint64_t seed,
+                                 const Params& params) const override {
+    if (params.faults().interval_ms() == 0) return {};
+    PlanStyle style = style_of(subject, params);
+    const bool upgrades = std::erase(style.kinds, UPGRADE) > 0;
+    const bool delays = std::erase(style.kinds, DELAY_THREADS) > 0;
+    style.add_details = [&](const FaultDrawer& drawer, uint64_t fault_id, Fault& fault) {
+      add_details(seed, drawer, fault_id, fault);
+    };
+    std::vector<Fault> plan;
+    if (params.faults().rare_paths() == 0 && !has_heavy_load(params) &&
+        std::ranges::all_of(kGrayFailureKinds,
+                            [&](FaultKind one) { return style.has_kind(one); })) {
+      plan = draw_gray_failures(seed, params, style.has_note(NoteKind::became_leader));
+    }
+    if (plan.empty()) plan = draw_themed_plan(seed, params, style, can_hit_first_start(params));
+    if (upgrades) add_upgrade(seed, params, plan);
+    if (setup_->shows_readiness()) add_first_start_faults(subject, seed, params, plan);
+    if (delays) add_delays(seed, params, plan);
+    return plan;
+  }
+
+  std::string error_in(const Subject& /*subject*/, const Params& params) const override {
+    if (is_server_level(params)) return "level has no meaning with --cluster";
+    if (setup_->has_free_clients && setup_->clients.empty() && params.workload().clients() > 0)
+      return "workload.clients must be 0, because the cluster file has no clients";
+    if (params.nodes() == node_count() && params.spares() == 0) return only_for_tally_error(params);
+    return fmt::format("nodes must be {}, without spares, because the cluster file says so",
+                       node_count());
+  }
+
+  PlanError error_in(const Subject& /*subject*/, const Fault& fault,
+                     const Params& /*params*/) const override {
+    const auto& actions = setup_->nodes.front().actions;
+    if (fault.kind() == ACTION && !actions.contains(fault.action())) {
+      std::vector<std::string> names;
+      for (const auto& [name, command] : actions) names.push_back(excerpt(name));
+      if (names.empty()) return {"is an ACTION, but the cluster file has no `action`", "kind"};
+      return {fmt::format("needs one of these in `action`: {}", fmt::join(names, ", ")), "action"};
+    }
+    if (fault.kind() == NEW_DISK && !setup_->replaces_members()) {
+      return {"is a NEW_DISK, but no node has `remove_member` and `add_member`", "kind"};
+    }
+    if (fault.kind() == BIT_ROT && fault.has_aim()) {
+      return {"has aim, which needs the files of Tally", "aim"};
+    }
+    if (fault.kind() == DELAY_THREADS && (fault.has_file() || fault.has_ordinal())) {
+      constexpr int64_t kAddressEnd = (int64_t{1} << 47) - 4096;
+      if (fault.file().empty() || fault.file().find('/') != std::string::npos)
+        return {"needs the name of a program or library in `file`, without its folder", "file"};
+      if (!fault.has_place() || fault.place() >= kAddressEnd)
+        return {"needs an address in that file as its `place`", "place"};
+    }
+    if (!fault.trigger().first_start()) return {};
+    if (fault.kind() == UPGRADE || fault.kind() == DELAY_THREADS || fault.kind() == NEW_DISK)
+      return {"cannot have first_start", "trigger.first_start"};
+    const Trigger& trigger = fault.trigger();
+    if (!trigger.has_at_ms() && !(trigger.when().has_step() && trigger.has_deadline_ms())) {
+      return {"has first_start, so it needs at_ms, or a step and deadline_ms", "trigger"};
+    }
+    if (!has_end(fault) && !traits_of(fault.kind()).is_instant) {
+      return {"has first_start, so it needs duration_ms", "trigger.first_start"};
+    }
+    return {};
+  }
+
+ private:
+  int64_t node_count() const { return std::ssize(setup_->nodes); }
+  bool has_own_requests() const { return !setup_->model->options().requests.empty(); }
+  int64_t election_ms() const { return setup_->election_timeout / ms(1); }
+
+  int64_t calm_start_ms(const Params& params) const { return setup_->calm_start(params) / ms(1); }
+
+  // Without `ready_when`, nobody knows if the arguments of `first_start` must be given again.
+  bool can_hit_first_start(const Params& params) const {
+    const auto is_plain = [](const Launch& node) { return node.first_start.empty(); };
+    return !has_stages(params) && !setup_->shows_readiness() &&
+           std::ranges::all_of(setup_->nodes, is_plain);
+  }
+
+  // The weights of these requests also decide how many are reads.
+  void obey_requests(Params::Workload& workload) const {
+    if (const auto count = setup_->model->options().key_count) workload.set_names(*count);
+    if (has_own_requests() || setup_->model->traits().weighs_reads) workload.set_get_percent(0);
+  }
+
+  void add_details(uint64_t seed, const FaultDrawer& drawer, uint64_t fault_id,
+                   Fault& fault) const {
+    if (fault.kind() == CLOCK_JUMP && fault.by_ms() % 2 == 1) fault.set_by_ms(-fault.by_ms());
+    if (fault.kind() == DISK_FULL) {
+      // Servers write little in a run, and mostly into blocks that they have.
+      const int64_t manner = drawer.between(fault_id, FaultAspect::kFullManner, 1, 8);
+      if (manner > 1) fault.set_room_bytes(0);
+      if (manner > 3) fault.set_copy_on_write(true);
+    }
+    if (fault.kind() == ACTION) {
+      const auto& actions = setup_->nodes.front().actions;
+      const int64_t which =
+          drawer.between(fault_id, FaultAspect::kAction, 0, std::ssize(actions) - 1);
+      fault.set_action(std::next(actions.begin(), which)->first);
+    }
+    if (fault.kind() == NEW_DISK) {
+      fault.clear_period_ms();
+      fault.clear_duration_ms();
+      return;
+    }
+    if (!traits_of(fault.kind()).damages_disk) return;
+    // All damage of a run hits the same minority.
+    const int64_t first = ParamDrawer(seed).between("damaged", 0, node_count() - 1);
+    const int64_t which = drawer.between(fault_id, FaultAspect::kDamage, 1, (node_count() - 1) / 2);
+    fault.mutable_target(0)->set_node((first + which) % node_count() + 1);
+  }
+
+  // A run has at most one. It begins early, and goes on until all nodes are done.
+  void add_upgrade(uint64_t seed, const Params& params, std::vector<Fault>& plan) const {
+    const ParamDrawer drawer(tally::draw(seed, kUpgradeFaultId));
+    Fault& fault = plan.emplace_back();
+    fault.set_id(std::ssize(plan));
+    fault.set_kind(UPGRADE);
+    const int64_t last_ms = params.duration_ms() / 3;
+    fault.mutable_trigger()->set_at_ms(
+        drawer.between("at", std::min(params.faults().calm_start_ms(), last_ms), last_ms));
+    fault.set_period_ms(std::max<int64_t>(1, election_ms() / drawer.one_of("period", {1, 4})));
+    const int64_t first = drawer.between("first", 0, node_count() - 1);
+    for (int64_t i = 0; i < node_count(); ++i) {
+      const int64_t number = (first + i) % node_count();
+      if (setup_->nodes[static_cast<size_t>(number)].upgrade)
+        fault.add_target()->set_node(number + 1);
+    }
+  }
+
+  const std::shared_ptr<const ClusterSetup> setup_;
+};
+
+}  // namespace
+
+void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetup>& setup) {
+  subject.planner = std::make_shared<ProgramPlanner>(setup);
+  declare_world(subject);
+  declare(subject, {"boot_seed", "disk.harsh", "disk.written_back", "network.duplicate_ppm",
+                    "faults.rare_paths"});
+  if (setup->shows_readiness()) declare(subject, {"faults.first_start"});
+  for (const FaultKind kind : setup->faults) {
+    // A scenario may have a partition of a single node, to cut off the clients.
+    subject.faults.insert(kind);
+    if (std::ssize(setup->nodes) >= traits_of(kind).nodes_min) declare_fault(subject, kind);
+  }
+  subject.notes = {NoteKind::recovered};
+  if (std::ranges::any_of(setup->nodes,
+                          [](const Launch& one) { return !one.leads_when.empty(); })) {
+    subject.notes.push_back(NoteKind::became_leader);
+  }
+  subject.has_wall_clock = true;
+}
+
+}  // namespace tally::sim
