@@ -243,8 +243,10 @@ CLI::App& add_check_command(CLI::App& app, CheckFlags& flags) {
       ->check(CLI::IsMember(
           std::vector<std::string>(sim::kModelNames.begin(), sim::kModelNames.end())));
   command
-      .add_option("--isolation", flags.isolation,
-                  "What the transactions of --model list-append promise; by default, the most")
+      .add_option(
+          "--isolation", flags.isolation,
+          "What the transactions of --model list-append promise; by default, strict-serializable. "
+          "A strong-session level also keeps the order of each :process")
       ->check(CLI::IsMember(
           std::vector<std::string>(sim::kIsolationNames.begin(), sim::kIsolationNames.end())));
   command

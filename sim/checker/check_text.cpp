@@ -197,7 +197,7 @@ TextCheck judge_history(const JepsenHistory& history, std::string_view text, Che
   options.judges_all_keys = true;
   if (history.time_unit != TimeUnit::kNanosecond && options.max_clock_error_ns > 0) {
     TextCheck check;
-    check.error = "--max-clock-error needs a history in which every event has a :time";
+    check.error = "--max-clock-error needs a history in which every event has a :time that counts";
     return check;
   }
   return TextJudge(history, options, for_each).run(text);

@@ -33,7 +33,16 @@ namespace tally::sim {
 // What the times of a history count. A file without times has only the order of its events.
 enum class TimeUnit : uint8_t { kNanosecond, kLine, kEvent };
 
-enum class Isolation : uint8_t { kReadCommitted, kSnapshot, kSerializable, kStrictSerializable };
+// A higher value need not be a stronger level.
+enum class Isolation : uint8_t {
+  kReadCommitted,
+  kSnapshot,
+  kSerializable,
+  kStrictSerializable,
+  kSessionReadCommitted,
+  kSessionSnapshot,
+  kSessionSerializable,
+};
 
 struct CheckOptions {
   int64_t initial = 0;  // the value that every counter starts with

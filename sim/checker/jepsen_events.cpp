@@ -14,14 +14,18 @@ namespace tally::sim::checker {
 namespace {
 
 // A transaction is a list of steps, such as [[:r 1 nil] [:append 2 3]].
-bool is_transaction(std::string_view function, const Datum* value) {
-  if (function == "txn" || function == "transfer") return true;
+bool is_list_of_steps(const Datum* value) {
   if (value == nullptr || value->kind != Datum::Kind::kList || value->items.empty()) return false;
   return std::ranges::all_of(value->items, [](const Datum& step) {
-    if (step.items.size() != 3 || !step.items[0].is_name()) return false;
-    const std::string& verb = step.items[0].text;
+    if (step.items.empty() || !step.items[0].is_name()) return false;
+    const std::string_view verb = step_verb(step);
+    if (step.items.size() != 3) return step.items.size() == 2 && verb == "r";
     return verb == "r" || verb == "w" || verb == "append" || verb == "read" || verb == "write";
   });
+}
+
+bool is_transaction(std::string_view function, const Datum* value) {
+  return function == "txn" || function == "transfer" || is_list_of_steps(value);
 }
 
 class EventReader {
@@ -235,15 +239,18 @@ class EventReader {
     }
     const uint64_t number = process != nullptr ? number_of(*process) : 0;
     const std::string_view type = name_of(*event.find("type"));
-    if (type == "info" && !open_ops_.contains(number)) {
+    if (type == "info" && !open_ops_.contains(number) &&
+        !(read_transaction_ && is_list_of_steps(event.find("value")))) {
       return pass_over(":info events that complete no operation");
     }
+    if (process == nullptr && !std::exchange(lacks_process_, true))
+      result_.meanings.emplace_back("events without a :process belong to process 0");
     if (const Datum* time = event.find("time")) {
-      if (!time->integer()) {
+      if (!time->integer() && !read_transaction_) {
         return fail(fmt::format(":time is {}, not an integer that fits into 64 bits",
                                 excerpt(time->canonical())));
       }
-      moment.time = *time->integer();
+      moment.time = time->integer().value_or(-1);
       has_real_time_ |= moment.time != -1;
     } else {
       has_times_ = false;
@@ -296,6 +303,12 @@ class EventReader {
       return fail(fmt::format(":type is {}; it must be :invoke, :ok, :fail or :info",
                               excerpt(event.find("type")->canonical())));
     }
+    if (read_transaction_ && open_ops_.try_emplace(process, result_.ops.size()).second) {
+      JepsenOp& op = result_.ops.emplace_back();
+      op.process = process;
+      op.has_invocation = false;
+      op.invoked = moment;
+    }
     const auto open = open_ops_.find(process);
     if (open == open_ops_.end()) {
       return fail(
@@ -304,7 +317,7 @@ class EventReader {
     const size_t index = open->second;
     JepsenOp& op = result_.ops[index];
     open_ops_.erase(open);
-    if (function_of(event) != op.function) {
+    if (!read_transaction_ && function_of(event) != op.function) {
       return fail(fmt::format("process {} completes {}, but invoked {} in line {}", shown(process),
                               excerpt(function_of(event)), excerpt(op.function), op.invoked.line));
     }
@@ -324,7 +337,28 @@ class EventReader {
     return take_value(event, index);
   }
 
+  // Returns why the times cannot order the operations, or "".
+  std::string flaw_of_times() const {
+    std::unordered_map<uint64_t, int64_t> last_times;  // by process
+    bool are_equal = true;
+    for (const JepsenOp& op : result_.ops) {
+      int64_t& last = last_times.try_emplace(op.process, INT64_MIN).first->second;
+      for (const JepsenOp::Moment& moment : {op.invoked, op.completed.value_or(op.invoked)}) {
+        if (moment.time == -1) return fmt::format("it is -1 or no integer in line {}", moment.line);
+        if (moment.time < last) return fmt::format("it goes back in line {}", moment.line);
+        last = moment.time;
+        are_equal &= moment.time == result_.ops.front().invoked.time;
+      }
+    }
+    return are_equal && !result_.ops.empty() ? "it is the same in all events" : "";
+  }
+
   void choose_times() {
+    if (const std::string flaw = read_transaction_ && has_times_ ? flaw_of_times() : "";
+        !flaw.empty()) {
+      result_.meanings.push_back(":time says nothing, because " + flaw);
+      has_times_ = false;
+    }
     has_times_ &= has_real_time_ || result_.ops.empty();
     std::unordered_map<uint64_t, int64_t> last_returns;  // by process
     if (!has_times_) result_.unit = has_own_lines_ ? TimeUnit::kLine : TimeUnit::kEvent;
@@ -360,6 +394,7 @@ class EventReader {
   bool has_times_ = true;
   bool has_real_time_ = false;  // Jepsen writes -1 where it has none
   bool has_columns_ = false;
+  bool lacks_process_ = false;
   std::unordered_map<std::string, uint64_t> named_;
   std::vector<std::string> names_;
   bool has_own_lines_ = true;                      // no two events begin on one line
@@ -372,6 +407,12 @@ class EventReader {
 JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress,
                           const TransactionReader& read_transaction) {
   return EventReader(text, on_progress, read_transaction).run();
+}
+
+std::string_view step_verb(const Datum& step) {
+  if (step.kind != Datum::Kind::kList || step.items.empty()) return {};
+  const std::string_view verb = step.items[0].text;
+  return verb.substr(verb.starts_with(':') ? 1 : 0);
 }
 
 std::string other_key_error(const JepsenOp& op, const Datum& answered_key) {

@@ -32,6 +32,7 @@ struct JepsenOp {
   Datum output;  // the :value of the completion
   Outcome outcome = Outcome::kInfo;
   Reason reason = Reason::kNone;
+  bool has_invocation = true;  // if not, `invoked` is a copy of `completed`
   Moment invoked;
   std::optional<Moment> completed;
 
@@ -53,6 +54,7 @@ struct JepsenOps {
   int64_t error_line = 0;
   int64_t transaction_line = 0;  // of the first event that is one, or 0
   std::string_view format;
+  std::vector<std::string> meanings;  // what was assumed about the events of transactions
   std::vector<PassedOver> passed_over;
   std::map<uint64_t, std::string> process_names;  // by the numbers that they have been given
 
@@ -68,9 +70,13 @@ struct JepsenOps {
 using TransactionReader =
     std::function<std::string(size_t index, const JepsenOp& op, const Datum& value)>;
 
-// With `read_transaction`, events need neither :f nor :process, as in Elle.
+// With `read_transaction`, events need neither :f nor :process, and a completion needs no
+// invocation, as in Elle. Times that give no order are then ignored.
 JepsenOps read_jepsen_ops(std::string_view text, const JepsenProgress& on_progress,
                           const TransactionReader& read_transaction = {});
+
+// Returns "r" for a step of a transaction such as [:r 1 nil], or "" if `step` is no list.
+std::string_view step_verb(const Datum& step);
 
 // Says that `op` was answered for the wrong key.
 std::string other_key_error(const JepsenOp& op, const Datum& answered_key);

@@ -12,7 +12,8 @@ namespace tally::sim::checker {
 namespace {
 
 enum class CycleShape : uint8_t { kG0, kG1c, kSingle, kNonadjacent, kG2 };
-using CycleClass = std::pair<bool, CycleShape>;  // true if it needs real time
+enum class CycleNeed : uint8_t { kOnlyData, kSessions, kTime };
+using CycleClass = std::pair<CycleNeed, CycleShape>;
 
 CycleClass class_of_cycle(const Dependencies& cycle) {
   using enum CycleShape;
@@ -26,7 +27,22 @@ CycleClass class_of_cycle(const Dependencies& cycle) {
     if (std::exchange(last, one.kind) == one.kind && one.kind == Dependency::kReadWrite)
       shape = kG2;
   }
-  return {count(Dependency::kRealTime) > 0, shape};
+  if (count(Dependency::kRealTime) > 0) return {CycleNeed::kTime, shape};
+  return {count(Dependency::kSession) > 0 ? CycleNeed::kSessions : CycleNeed::kOnlyData, shape};
+}
+
+// A session's order is transitive, so a cycle need not show what the client did in between.
+Dependencies with_sessions_joined(Dependencies cycle) {
+  std::ranges::rotate(cycle, std::ranges::find_if_not(cycle, &Dependency::is_session));
+  Dependencies joined;
+  for (const Dependency& one : cycle) {
+    if (one.is_session() && joined.back().is_session()) {
+      joined.back().to = one.to;
+    } else {
+      joined.push_back(one);
+    }
+  }
+  return joined;
 }
 
 class CycleSearch {
@@ -40,10 +56,15 @@ class CycleSearch {
     using enum CycleShape;
     const std::vector<uint32_t> component =
         Digraph(node_count_, arcs_up_to(Dependency::kRealTime, graph_.dependencies)).components();
+    Dependencies sessions;
     for (const Dependency& one : graph_.dependencies) {
-      if (component[one.from.node] == component[one.to.node]) cyclic_.push_back(one);
+      if (component[one.from.node] == component[one.to.node])
+        (one.is_session() ? sessions : cyclic_).push_back(one);
     }
-    if (!cyclic_.empty()) search_components(isolation);
+    // Sessions come second, so that their cycles hide none that the lower level forbids too.
+    if (!cyclic_.empty()) search_components(without_sessions(isolation), CycleNeed::kOnlyData);
+    cyclic_.insert(cyclic_.end(), sessions.begin(), sessions.end());
+    if (!sessions.empty()) search_components(without_sessions(isolation), CycleNeed::kSessions);
     if (isolation == Isolation::kStrictSerializable &&
         search_against_time(Dependency::kRealTime, kSingle)) {
       search_against_time(Dependency::kWriteRead, kG1c);
@@ -54,14 +75,14 @@ class CycleSearch {
     for (auto& [name, cycle] : shortest_) cycles.push_back(std::move(cycle));
     // A lost write makes other cycles with real time too, but this one has the read that lacks it.
     std::stable_partition(cycles.begin(), cycles.end(), [](const Dependencies& cycle) {
-      const auto [needs_time, shape] = class_of_cycle(cycle);
-      return !needs_time || shape == kSingle;
+      const auto [need, shape] = class_of_cycle(cycle);
+      return need != CycleNeed::kTime || shape == kSingle;
     });
     return cycles;
   }
 
  private:
-  void search_components(Isolation isolation) {
+  void search_components(Isolation isolation, CycleNeed need) {
     using enum CycleShape;
     using enum Dependency::Kind;
     const auto only = [&](Dependency::Kind kind, Arcs arcs) {
@@ -70,20 +91,20 @@ class CycleSearch {
       return arcs;
     };
     const Arcs writes = arcs_up_to(kAssumedWrite, cyclic_);
-    search(writes, writes, {false, kG0});
+    search(writes, writes, {need, kG0});
     const Arcs flows = arcs_up_to(kWriteRead, cyclic_);
-    search(only(kWriteRead, flows), flows, {false, kG1c});
+    search(only(kWriteRead, flows), flows, {need, kG1c});
     if (isolation == Isolation::kReadCommitted) return;
     const Arcs data = arcs_up_to(kFromHub, cyclic_);
     Arcs no_misses = data;
     std::erase_if(no_misses, [&](Arc arc) { return cyclic_[arc.label].kind == kReadWrite; });
-    search(only(kReadWrite, data), no_misses, {false, kSingle});
+    search(only(kReadWrite, data), no_misses, {need, kSingle});
     const Arcs snapshots = snapshot_arcs(node_count_, cyclic_);
-    search(only(kReadWrite, snapshots), snapshots, {false, kNonadjacent});
+    search(only(kReadWrite, snapshots), snapshots, {need, kNonadjacent});
     if (isolation == Isolation::kSnapshot) return;
-    search(only(kReadWrite, data), data, {false, kG2});
+    search(only(kReadWrite, data), data, {need, kG2});
     const Arcs all = arcs_up_to(kRealTime, cyclic_);
-    search(only(kRealTime, all), all, {true, kSingle});
+    search(only(kRealTime, all), all, {CycleNeed::kTime, kSingle});
   }
 
   // With one more edge, a longer path would give no shorter cycle than the best.
@@ -133,7 +154,7 @@ class CycleSearch {
       has_cycle = true;
       const std::optional<Arcs> path = graph.shortest_path(
           from, [&](uint32_t node) { return graph_.spans[node].end < begin; }, leads_back,
-          path_length_max({true, shape}));
+          path_length_max({CycleNeed::kTime, shape}));
       if (path)
         keep({Dependency::kRealTime, {path->back().to}, {from}}, *path, graph_.dependencies);
     }
@@ -153,7 +174,7 @@ class CycleSearch {
     for (auto one = cycle.begin();; ++one) {
       left_at[one->from.node] = one;
       if (!left_at.contains(one->to.node)) continue;
-      Dependencies simple(left_at[one->to.node], one + 1);
+      Dependencies simple = with_sessions_joined({left_at[one->to.node], one + 1});
       Dependencies& best = shortest_[class_of_cycle(simple)];
       if (best.empty() || simple.size() < best.size()) best = std::move(simple);
       return;
@@ -192,8 +213,10 @@ Arcs snapshot_arcs(size_t node_count, const Dependencies& all) {
 
 std::string name_of_cycle(const Dependencies& cycle) {
   constexpr const char* kNames[] = {"G0", "G1c", "G-single", "G-nonadjacent", "G2-item"};
-  const auto [needs_time, shape] = class_of_cycle(cycle);
-  return std::string(kNames[static_cast<size_t>(shape)]) + (needs_time ? "-realtime" : "");
+  constexpr std::string_view kSuffixes[] = {"", kSessionSuffix, "-realtime"};
+  const auto [need, shape] = class_of_cycle(cycle);
+  return std::string(kNames[static_cast<size_t>(shape)])
+      .append(kSuffixes[static_cast<size_t>(need)]);
 }
 
 std::vector<Dependencies> forbidden_cycles(const TransactionGraph& graph, Isolation isolation) {

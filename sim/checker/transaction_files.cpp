@@ -31,13 +31,14 @@ std::string read_steps(const Datum& value, WordTable& words,
         "registers and banks, use Elle",
         excerpt(part.canonical()));
   };
-  if (value.kind != Datum::Kind::kList) return refusal(value);
+  static const Datum kNil;
+  if (value.kind != Datum::Kind::kList && !value.is_nil()) return refusal(value);
   steps.reserve(value.items.size());
   for (const Datum& part : value.items) {
-    if (part.kind != Datum::Kind::kList || part.items.size() != 3) return refusal(part);
-    std::string_view verb = part.items[0].text;
-    if (verb.starts_with(':')) verb.remove_prefix(1);
-    const Datum& argument = part.items[2];
+    const std::string_view verb = checker::step_verb(part);
+    const bool is_bare_read = part.items.size() == 2 && verb == "r";
+    if (part.items.size() != 3 && !is_bare_read) return refusal(part);
+    const Datum& argument = is_bare_read ? kNil : part.items[2];
     Transaction::Step& step = steps.emplace_back();
     step.key = word_number(part.items[1], words);
     step.is_append = verb == "append";
@@ -56,7 +57,9 @@ std::string read_steps(const Datum& value, WordTable& words,
 
 std::string take_steps(const JepsenOp& op, const Datum& value, WordTable& words, Transaction& one) {
   if (op.key) return "a transaction has no :key, because each of its steps names one";
-  if (!op.completed) return read_steps(value, words, one.steps);
+  // The value of a failure can be its error.
+  if (op.completed && !op.is_ok() && value.kind != Datum::Kind::kList) return {};
+  if (one.steps.empty()) return read_steps(value, words, one.steps);
   if (!op.is_ok()) return {};
   const std::vector<Transaction::Step> asked = std::exchange(one.steps, {});
   std::string error = read_steps(value, words, one.steps);
@@ -65,6 +68,23 @@ std::string take_steps(const JepsenOp& op, const Datum& value, WordTable& words,
   };
   if (!error.empty() || std::ranges::equal(asked, one.steps, is_same)) return error;
   return fmt::format("the answer has other steps than its request in line {}", op.invoked.line);
+}
+
+// Returns the line of the first invocation that follows an answer in the file, but not in time, or
+// 0. Elle would order the two.
+int64_t line_against_times(const std::vector<JepsenOp>& ops) {
+  std::vector<JepsenOp::Moment> answers;
+  for (const JepsenOp& op : ops) {
+    if (op.is_ok()) answers.push_back(*op.completed);
+  }
+  std::ranges::sort(answers, {}, &JepsenOp::Moment::event);
+  int64_t latest = INT64_MIN;
+  for (auto answer = answers.begin(); const JepsenOp& op : ops) {
+    for (; answer != answers.end() && answer->event < op.invoked.event; ++answer)
+      latest = std::max(latest, answer->time);
+    if (op.has_invocation && op.invoked.time <= latest) return op.invoked.line;
+  }
+  return 0;
 }
 
 std::string origin_of(const JepsenHistory& history, size_t index) {
@@ -92,16 +112,22 @@ JepsenHistory read_transactions(std::string_view text, std::string_view file_nam
   history.kind = ModelKind::kListAppend;
   history.time_unit = read.unit;
   history.format = read.format;
+  history.meanings = std::move(read.meanings);
   history.passed_over = std::move(read.passed_over);
   history.source.client_names = std::move(read.process_names);
   for (size_t i = 0; i < all.size(); ++i) {
     const JepsenOp& op = read.ops[i];
     const JepsenOp::Moment end = op.completed.value_or(op.invoked);
-    all[i] = {op.process, op.status(), op.invoked.time, end.time, std::move(all[i].steps)};
+    const int64_t begin = op.has_invocation ? op.invoked.time : Transaction::kUnknownBegin;
+    all[i] = {op.process, op.status(), begin, end.time, std::move(all[i].steps)};
     history.source.lines.push_back({op.invoked.line, end.line});
   }
-  if (!read.error.empty())
+  if (!read.error.empty()) {
     history.error = fmt::format("{}:{}: {}", file_name, read.error_line, read.error);
+  } else if (const int64_t line = line_against_times(read.ops)) {
+    history.meanings.push_back(fmt::format(
+        "line {} follows an answer in the file, but not by its :time, which counts", line));
+  }
   return history;
 }
 

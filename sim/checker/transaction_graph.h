@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "sim/checker/digraph.h"
@@ -20,6 +21,7 @@ struct Access {
 struct Dependency {
   // Searches take all kinds up to one.
   enum Kind : uint8_t {
+    kSession,  // the order within a client, only at the strong-session levels
     kWriteWrite,
     kUnseenWrite,   // the same, if no read shows the second append
     kAssumedWrite,  // if none shows either
@@ -32,6 +34,8 @@ struct Dependency {
   Kind kind;
   Access from;
   Access to;
+
+  bool is_session() const { return kind == kSession; }
 };
 using Dependencies = std::vector<Dependency>;
 
@@ -58,6 +62,7 @@ TransactionGraph infer_dependencies(const TransactionHistory& history, const Che
 // the search for shorter ones and for further names is limited to linear time.
 std::vector<Dependencies> forbidden_cycles(const TransactionGraph& graph, Isolation isolation);
 std::string name_of_cycle(const Dependencies& cycle);
+inline constexpr std::string_view kSessionSuffix = "-process";  // of such a name
 
 // Under snapshot isolation, two writers of one list must not overlap. Returns nothing if the
 // unseen appends have such an order, or else assumptions that close a cycle. Nullopt if that takes

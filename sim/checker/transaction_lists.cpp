@@ -23,11 +23,13 @@ class ListInference {
     if (result_.repeater) return {};
     // Any list may show that a transaction without an answer has committed.
     for (List& list : lists_) find_order(list);
+    const Isolation base = without_sessions(options_.isolation);
     for (const List& list : lists_) {
-      if (options_.isolation != Isolation::kReadCommitted) find_lost_update(list);
+      if (base != Isolation::kReadCommitted) find_lost_update(list);
       if (list.has_order) add_dependencies(list);
     }
-    if (options_.isolation == Isolation::kStrictSerializable) add_order_of_clients();
+    if (base == Isolation::kStrictSerializable) add_order_of_clients(Dependency::kRealTime);
+    if (base != options_.isolation) add_order_of_clients(Dependency::kSession);
     return std::move(graph_);
   }
 
@@ -250,14 +252,16 @@ class ListInference {
     for (const Access append : appends) depend(Dependency::kFromHub, hub, append);
   }
 
-  // It holds even where the times are equal, or too inexact to show it.
-  void add_order_of_clients() {
+  // It holds even where the times are equal, or too inexact to show it. A transaction without an
+  // answer may commit at any later time, so it comes before no other.
+  void add_order_of_clients(Dependency::Kind kind) {
     std::map<uint64_t, uint32_t> last_nodes;
     for (uint32_t node = 0; node < history_.all.size(); ++node) {
       const Transaction& one = history_.all[node];
       const auto last = last_nodes.find(one.client);
-      if (last != last_nodes.end() && graph_.spans[last->second].end >= graph_.spans[node].begin)
-        depend(Dependency::kRealTime, {last->second}, {node});
+      if (last != last_nodes.end() && (kind == Dependency::kSession ||
+                                       graph_.spans[last->second].end >= graph_.spans[node].begin))
+        depend(kind, {last->second}, {node});
       if (one.is_ok()) last_nodes[one.client] = node;
     }
   }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <functional>
 
 #include "core/text.h"
 #include "sim/checker/cell.h"
@@ -19,6 +20,7 @@ std::string reason_for(const TransactionHistory& history, const Dependency& one,
                        const std::string& first, const std::string& second) {
   if (one.kind == Dependency::kRealTime)
     return fmt::format("{} had ended when {} began", first, second);
+  if (one.is_session()) return fmt::format("the same client ran {} and later {}", first, second);
   const Transaction::Step& early = history.all[one.from.node].steps[one.from.step];
   const Transaction::Step& late = history.all[one.to.node].steps[one.to.step];
   const std::string key = history.words.text_of(early.key);
@@ -57,6 +59,7 @@ Anomaly anomaly_of(const TransactionHistory& history, checker::Dependencies cycl
     anomaly.transactions.push_back(one.from.node);
     anomaly.cycle.push_back({history.text_of(one.from.node),
                              one.kind == Dependency::kRealTime    ? "rt"
+                             : one.is_session()                   ? "process"
                              : one.kind == Dependency::kReadWrite ? "rw"
                              : one.kind == Dependency::kWriteRead ? "wr"
                                                                   : "ww",
@@ -66,12 +69,60 @@ Anomaly anomaly_of(const TransactionHistory& history, checker::Dependencies cycl
   return anomaly;
 }
 
+// REQUIRES: snapshot isolation forbids no cycle of the graph.
+void judge_unseen_appends(const TransactionHistory& history, checker::TransactionGraph graph,
+                          uint64_t budget, IsolationResult& result) {
+  std::optional<checker::Dependencies> assumed = checker::order_unseen_appends(graph, budget);
+  if (!assumed) {
+    result.doubt =
+        "the appends that no read shows have too many orders; end the history with a read of "
+        "each list, or raise --budget";
+  }
+  if (!assumed || assumed->empty()) return;
+  // The cycle refutes only one of the orders, so it does not tell whether the proof needs sessions.
+  bool needs_sessions = false;
+  if (checker::TransactionGraph plain = graph;
+      std::erase_if(plain.dependencies, std::mem_fn(&Dependency::is_session)) > 0) {
+    const std::optional<checker::Dependencies> other = checker::order_unseen_appends(plain, budget);
+    needs_sessions = !other || other->empty();
+    if (!needs_sessions) assumed = other;
+  }
+  graph.dependencies.insert(graph.dependencies.end(), assumed->begin(), assumed->end());
+  const checker::Dependencies cycle =
+      checker::forbidden_cycles(graph, Isolation::kSnapshot).front();
+  Anomaly& anomaly = result.anomalies.emplace_back(anomaly_of(history, cycle));
+  if (needs_sessions && std::ranges::none_of(cycle, &Dependency::is_session)) {
+    anomaly.name += checker::kSessionSuffix;
+    anomaly.summary += ", or a cycle through a session if the appends have another order";
+  }
+}
+
+std::string doubt_about_real_time(const TransactionHistory& history) {
+  const auto count = std::ranges::count_if(history.all, [](const Transaction& one) {
+    return one.invoke_time == Transaction::kUnknownBegin && one.status != Call::Status::kFailed;
+  });
+  if (count == 0) return {};
+  return fmt::format(
+      "real time cannot be judged for {} without an :invoke; record the invocations, or choose the "
+      "isolation strong-session-serializable, which this history keeps",
+      counted(static_cast<uint64_t>(count), "transaction"));
+}
+
 }  // namespace
 
 std::optional<Isolation> isolation_named(std::string_view name) {
   const auto found = std::ranges::find(kIsolationNames, name);
   if (found == kIsolationNames.end()) return std::nullopt;
   return static_cast<Isolation>(found - kIsolationNames.begin());
+}
+
+Isolation without_sessions(Isolation isolation) {
+  switch (isolation) {
+    case Isolation::kSessionReadCommitted: return Isolation::kReadCommitted;
+    case Isolation::kSessionSnapshot: return Isolation::kSnapshot;
+    case Isolation::kSessionSerializable: return Isolation::kSerializable;
+    default: return isolation;
+  }
 }
 
 uint32_t WordTable::number_of(const std::string& word) {
@@ -120,22 +171,13 @@ IsolationResult check_isolation(const TransactionHistory& history, const CheckOp
   IsolationResult result;
   checker::TransactionGraph graph = checker::infer_dependencies(history, options, result);
   if (result.repeater) return result;
-  std::vector<checker::Dependencies> cycles = checker::forbidden_cycles(graph, options.isolation);
-  if (options.isolation == Isolation::kSnapshot && cycles.empty() && result.anomalies.empty()) {
-    const std::optional<checker::Dependencies> assumed =
-        checker::order_unseen_appends(graph, options.budget);
-    if (!assumed) {
-      result.doubt =
-          "the appends that no read shows have too many orders; end the history with a read of "
-          "each list, or raise --budget";
-    } else if (!assumed->empty()) {
-      graph.dependencies.insert(graph.dependencies.end(), assumed->begin(), assumed->end());
-      cycles = checker::forbidden_cycles(graph, options.isolation);
-      cycles.resize(1);
-    }
-  }
-  for (checker::Dependencies& cycle : cycles)
+  for (checker::Dependencies& cycle : checker::forbidden_cycles(graph, options.isolation))
     result.anomalies.push_back(anomaly_of(history, std::move(cycle)));
+  if (!result.anomalies.empty()) return result;
+  if (options.isolation == Isolation::kStrictSerializable)
+    result.doubt = doubt_about_real_time(history);
+  if (without_sessions(options.isolation) == Isolation::kSnapshot)
+    judge_unseen_appends(history, std::move(graph), options.budget, result);
   return result;
 }
 

@@ -16,9 +16,18 @@
 
 namespace tally::sim {
 
-inline constexpr std::array<std::string_view, 4> kIsolationNames = {
-    "read-committed", "snapshot-isolation", "serializable", "strict-serializable"};
+inline constexpr std::array<std::string_view, 7> kIsolationNames = {
+    "read-committed",
+    "snapshot-isolation",
+    "serializable",
+    "strict-serializable",
+    "strong-session-read-committed",
+    "strong-session-snapshot-isolation",
+    "strong-session-serializable"};
 std::optional<Isolation> isolation_named(std::string_view name);
+// Returns the level to which a strong-session level adds the order of each client's transactions.
+// Any other level is returned as it is.
+Isolation without_sessions(Isolation isolation);
 
 // Gives numbers to keys and items.
 class WordTable {
@@ -41,9 +50,11 @@ struct Transaction {
     std::vector<uint32_t> list = {};  // of a read, if the status is kOk
   };
 
-  uint64_t client = 0;
+  static constexpr int64_t kUnknownBegin = INT64_MIN;
+
+  uint64_t client = 0;  // its session, which may go on after any outcome
   Call::Status status = Call::Status::kOk;
-  int64_t invoke_time = 0;
+  int64_t invoke_time = 0;  // or kUnknownBegin
   int64_t return_time = 0;  // if the status is kOk
   std::vector<Step> steps = {};
 
@@ -72,7 +83,7 @@ struct IsolationResult {
   std::vector<Anomaly> anomalies;
   // A transaction that repeats the item of another append. Then nothing is judged.
   std::optional<size_t> repeater;
-  std::string doubt;                 // why the checker has given up
+  std::string doubt;                 // why there may be an anomaly, although none was found
   uint64_t unseen_append_count = 0;  // of committed transactions
   uint64_t unknown_used_count = 0;   // transactions without an answer that a read shows
 };

@@ -284,5 +284,61 @@ class Meanings(unittest.TestCase):
             self.assertEqual("g-counter" in said["reason"], f == "add")
 
 
+def append_then_read(seen, *changes):
+    """Process 0 appends 7, and then process 1 reads. Each of the four events takes the fields of
+    its change, or is left out if that is None."""
+    history = events(("txn", [["append", 1, 7]], [["append", 1, 7]]),
+                     ("txn", [["r", 1, None]], [["r", 1, seen]]))
+    return [event | {"process": i // 2} | change
+            for i, (event, change) in enumerate(zip(history, changes)) if change is not None]
+
+
+def times(*values):
+    return [{"time": value} for value in values]
+
+
+def as_full_edn(history):
+    return "".join("{" + " ".join(f":{name} {edn(value)}" for name, value in event.items()) + "}\n"
+                   for event in history)
+
+
+class FormsOfElle(unittest.TestCase):
+    def test_each_form(self):
+        strict, session = "strict-serializable", "strong-session-snapshot-isolation"
+        # The codes are those for a read with the item, and for a read without it.
+        for changes, level, codes, text in (
+                ([{}, {}, {"value": [["r", 1]]}, {}], strict, (0, 1), ""),
+                ([{}, {}, {}, {"value": [["r", 1]]}], strict, (1, 1), "G-single-realtime"),
+                ([{"value": None}, {}] * 2, strict, (0, 1), ""),
+                ([{"value": None}, {"type": "info"}, {}, {}], strict, (0, 0), ""),
+                ([{}, {"type": "info", "value": None}, {}, {}], strict, (0, 0), ""),
+                ([{}, {"f": None}] * 2, strict, (0, 1), ""),
+                (times(0, 0, 0, 0), strict, (0, 1), "the same in all events"),
+                (times(1, 9, None, 9), strict, (0, 1), "place in the file"),
+                (times(1, 2, -1, -1), strict, (0, 1), "it is -1"),
+                (times(.1, .2, .3, .4), strict, (0, 1), "no integer"),
+                (times(9, 8, 1, 2), strict, (0, 1), "goes back"),
+                (times(1, 2, 3, 4), strict, (0, 1), "ordered by time\nassumed: isolation"),
+                (times(1, 2, 2, 4), strict, (0, 0), "but not by its :time"),
+                ([None, {}] * 2, strict, (4, 4), "2 transactions without an :invoke"),
+                ([None, {}, {}, {}], strict, (4, 1), ""),
+                ([None, {}] * 2, session, (0, 0), ""),
+                ([None, {"process": 5}] * 2, session, (0, 1), ""),
+                ([None, {"process": 5}] * 2, strict, (4, 1), ""),
+                ([None, {"process": None}] * 2, session, (0, 1), "belong to process 0"),
+                ([None, {"type": "info", "process": 1}, None, {}], session, (0, 0), ""),
+                ([None, {"type": "fail"}, {}, {}], strict, (1, 0), ""),
+                ([None, {"type": "info", "value": "up"}, {}, {}], strict, (1, 0), "passed over"),
+                ([{}, {"value": None}, {}, {}], strict, (2, 2), "other steps"),
+                ([None, {"value": [["append", 1]]}, {}, {}], strict, (2, 2), "is a list of")):
+            for syntax in as_full_edn, json.dumps:
+                for seen, code in zip(([7], []), codes):
+                    content = syntax(append_then_read(seen, *changes))
+                    with self.subTest(content=content, level=level):
+                        done = check(content, "--model", "list-append", "--isolation", level)
+                        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+                        self.assertIn(text, done.stdout + done.stderr)
+
+
 if __name__ == "__main__":
     unittest.main()

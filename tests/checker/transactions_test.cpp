@@ -8,6 +8,7 @@
 #include <array>
 #include <random>
 #include <set>
+#include <tuple>
 
 #include "sim/checker/check_text.h"
 
@@ -102,6 +103,66 @@ TEST(Transactions, EachAnomalyIsForbiddenFromItsLevelOn) {
   }
 }
 
+// Each is a process of one digit, a type and the steps, such as "0 :ok [:r x []]".
+TextCheck check_completions(const std::vector<std::string>& events, Isolation isolation) {
+  std::string text;
+  for (const std::string& event : events) {
+    const size_t begin = event.find('[');
+    text += fmt::format("{{:process {} :type {} :value [{}]}}\n", event[0],
+                        event.substr(1, begin - 1), event.substr(begin));
+  }
+  return check_history_text(text, "list-append", {.isolation = isolation});
+}
+
+constexpr Isolation kSessionLevels[] = {
+    Isolation::kSessionReadCommitted, Isolation::kSessionSnapshot, Isolation::kSessionSerializable};
+
+TEST(Transactions, EachAnomalyOfSessionsIsForbiddenFromItsLevelOn) {
+  using enum Isolation;
+  const std::tuple<std::string, Isolation, std::vector<std::string>> cases[] = {
+      {"G0-process",
+       kSessionReadCommitted,
+       {"0 :ok [:append x 1]", "0 :info [:append x 2]", "1 :ok [:r x [2 1]]"}},
+      {"G1c-process", kSessionReadCommitted, {"0 :ok [:r x [1]]", "0 :ok [:append x 1]"}},
+      {"G-single-process",
+       kSessionSnapshot,
+       {"0 :ok [:append x 1]", "0 :info [:append y 1]", "0 :fail [:r x]", "0 :ok [:r x []]"}},
+      // No read shows who was first in z, and only one of the two choices goes against the session.
+      {"G-single-process",
+       kSessionSnapshot,
+       {"0 :ok [:append x 1]", "0 :ok [:r y []] [:append z 1]",
+        "1 :ok [:r x []] [:append y 1] [:append z 2]"}},
+      {"G-nonadjacent-process",
+       kSessionSnapshot,
+       {"0 :ok [:append x 1]", "0 :ok [:r y []]", "1 :ok [:append y 1]", "1 :ok [:r x []]"}},
+      {"G2-item-process",
+       kSessionSerializable,
+       {"0 :ok [:append x 1]", "0 :ok [:r y []]", "1 :ok [:r x []] [:append y 1]"}}};
+  for (auto [name, level, events] : cases) {
+    EXPECT_EQ(check_completions(events, kSerializable).result.reason, "") << name;
+    for (const Isolation other : kSessionLevels)
+      EXPECT_EQ(check_completions(events, other).anomalies.empty(), other < level) << name;
+    EXPECT_THAT(check_completions(events, level).anomalies,
+                testing::ElementsAre(testing::Field(&Anomaly::name, name)));
+    // Without its answer, the first transaction may commit last.
+    events.front().replace(2, 3, ":info");
+    EXPECT_EQ(check_completions(events, level).result.reason, "") << name;
+  }
+}
+
+TEST(Transactions, ACycleSkipsWhatALongSessionDidInBetween) {
+  TransactionHistory history;
+  for (uint32_t key = 1; key < 200'000; ++key) history.all.push_back({.steps = {{key, true, 1}}});
+  history.all.push_back({.steps = {{1}}});
+  const IsolationResult result =
+      check_isolation(history, {.isolation = Isolation::kSessionSerializable});
+  ASSERT_EQ(result.anomalies.size(), 1u);
+  ASSERT_EQ(result.anomalies[0].cycle.size(), 2u);
+  EXPECT_EQ(result.anomalies[0].cycle[0].kind, "process");
+  EXPECT_EQ(result.anomalies[0].cycle[0].reason,
+            "T1 comes before T2, because the same client ran T1 and later T2");
+}
+
 TEST(Transactions, TheVerdictExplainsEachEdge) {
   EXPECT_EQ(
       check_in_turn({"[:append x 1] [:append y 2]", "[:r x []] [:r y [2]]"}, Isolation::kSnapshot)
@@ -146,14 +207,18 @@ using ThreeLists = std::array<std::vector<uint32_t>, 3>;
 class EveryExecution {
  public:
   EveryExecution(const std::vector<Transaction>& all, Isolation isolation)
-      : all_(all), isolation_(isolation) {}
+      : all_(all),
+        isolation_(without_sessions(isolation)),
+        has_sessions_(isolation != isolation_),
+        commits_(all.size()) {}
 
   bool can_finish(uint32_t done = 0) {
     bool is_complete = true;
     for (size_t i = 0; i < all_.size(); ++i) {
       if ((done >> i & 1) != 0 || all_[i].status == Call::Status::kFailed) continue;
       is_complete &= !all_[i].is_ok();
-      if (!is_due(i, done) || (all_[i].is_ok() && !can_commit(all_[i]))) continue;
+      if (!is_due(i, done) || (all_[i].is_ok() && !can_commit(i))) continue;
+      commits_[i] = states_.size();
       states_.push_back(ThreeLists(states_.back()));
       for (const Transaction::Step& step : all_[i].steps) {
         if (step.is_append) states_.back()[step.key].push_back(step.item);
@@ -165,7 +230,15 @@ class EveryExecution {
   }
 
  private:
+  bool precedes_in_session(size_t first, size_t second) const {
+    return has_sessions_ && first < second && all_[first].is_ok() &&
+           all_[first].client == all_[second].client;
+  }
+
   bool is_due(size_t index, uint32_t done) const {
+    for (size_t i = 0; i < index; ++i) {
+      if (precedes_in_session(i, index) && (done >> i & 1) == 0) return false;
+    }
     for (size_t i = 0; i < all_.size() && isolation_ == Isolation::kStrictSerializable; ++i) {
       const bool is_earlier = all_[i].return_time < all_[index].invoke_time ||
                               (all_[i].client == all_[index].client && i < index);
@@ -174,9 +247,15 @@ class EveryExecution {
     return true;
   }
 
-  bool can_commit(const Transaction& one) const {
+  bool can_commit(size_t index) const {
+    const Transaction& one = all_[index];
     if (isolation_ != Isolation::kSnapshot) return fits(one, states_.back());
-    return std::ranges::any_of(states_, [&](const ThreeLists& state) { return fits(one, state); });
+    size_t oldest = 0;
+    for (size_t i = 0; i < index; ++i) {
+      if (precedes_in_session(i, index)) oldest = commits_[i];
+    }
+    return std::ranges::any_of(std::span(states_).subspan(oldest),
+                               [&](const ThreeLists& state) { return fits(one, state); });
   }
 
   bool fits(const Transaction& one, const ThreeLists& snapshot) const {
@@ -197,6 +276,8 @@ class EveryExecution {
 
   const std::vector<Transaction>& all_;
   const Isolation isolation_;
+  const bool has_sessions_;
+  std::vector<size_t> commits_;  // the position in states_ that each transaction has made
   std::vector<ThreeLists> states_ = std::vector<ThreeLists>(1);
 };
 
@@ -261,6 +342,52 @@ TEST(Transactions, TheVerdictIsThatOfASearchThroughEveryExecution) {
   for (size_t level = 1; level < ok_counts.size(); ++level)
     EXPECT_GT(ok_counts[level - 1], ok_counts[level] + 100);
   EXPECT_GT(ok_counts.back(), 3000);
+}
+
+// Three clients share the transactions, which the database has often run in another order.
+TransactionHistory tiny_sessions(uint64_t seed) {
+  TransactionHistory history = tiny_history(seed);
+  std::mt19937_64 random(~seed);
+  for (Transaction& one : history.all) {
+    one.client = random() % 3;
+    one.invoke_time = Transaction::kUnknownBegin;
+  }
+  std::swap(history.all.front(), history.all[random() % history.all.size()]);
+  return history;
+}
+
+TEST(Transactions, TheVerdictOnSessionsIsThatOfASearchThroughEveryExecution) {
+  for (const Isolation level : kSessionLevels) {
+    std::set<std::string> names;  // in the histories that only sessions make wrong
+    int ok_count = 0;
+    for (uint64_t seed = 0; seed < 30'000; ++seed) {
+      const TransactionHistory history = tiny_sessions(seed);
+      const IsolationResult result = check_isolation(history, {.isolation = level});
+      ASSERT_EQ(result.doubt, "");
+      ASSERT_EQ(result.anomalies.empty(), EveryExecution(history.all, level).can_finish()) << seed;
+      if (result.anomalies.empty()) ++ok_count;
+      if (!EveryExecution(history.all, without_sessions(level)).can_finish()) continue;
+      for (const Anomaly& one : result.anomalies) names.insert(one.name);
+    }
+    std::vector<std::string> forbidden = {"G0-process", "G1c-process", "G-single-process",
+                                          "G-nonadjacent-process", "G2-item-process"};
+    if (level == Isolation::kSessionReadCommitted) forbidden.resize(2);
+    if (level == Isolation::kSessionSnapshot) forbidden.resize(4);
+    EXPECT_THAT(names, testing::UnorderedElementsAreArray(forbidden));
+    EXPECT_GT(ok_count, 3000);
+  }
+}
+
+TEST(Transactions, WithoutInvocationsOnlySessionsRefuteRealTimeAndNothingProvesIt) {
+  for (uint64_t seed = 0; seed < 3000; ++seed) {
+    const TransactionHistory history = tiny_sessions(seed);
+    if (std::ranges::none_of(history.all, &Transaction::is_ok)) continue;
+    const bool keeps_sessions =
+        EveryExecution(history.all, Isolation::kSessionSerializable).can_finish();
+    const IsolationResult result = check_isolation(history, {.max_clock_error_ns = 1});
+    ASSERT_EQ(result.anomalies.empty(), keeps_sessions) << seed;
+    ASSERT_NE(result.doubt.empty(), keeps_sessions) << seed;
+  }
 }
 
 }  // namespace
