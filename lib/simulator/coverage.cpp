@@ -16,7 +16,13 @@ namespace tally::tools {
 
 void Coverage::add(const sim::RunResult& result) {
   for (size_t i = 0; const uint64_t count : result.notes) notes_[i++] += count;
-  for (size_t i = 0; const uint64_t count : result.faults_fired) faults_[i++] += count;
+  // A run goes on after a known assertion. After another known failure, nobody sees a recovery.
+  if (!result.is_known() || result.violates(sim::Oracle::kAssertion)) {
+    for (size_t i = 0; const uint64_t count : result.faults_fired) faults_[i++] += count;
+  }
+  for (size_t kind = 0; kind < result.faults_fired.size(); ++kind) {
+    if (result.faults_fired[kind] > 0) fired_.insert(static_cast<sim::FaultKind>(kind));
+  }
   const std::pair<const char*, uint64_t> effects[] = {
       {"fault_corrupt_frame", result.frames_corrupted},
       {"fault_write_lost", result.disk_losses.writes_lost},
@@ -46,7 +52,8 @@ std::map<std::string, uint64_t> Coverage::counts(bool has_server_runs) const {
     const bool lacks_level = has_levels(subject_) && !has_server_runs &&
                              traits_of(kind).group == sim::FaultGroup::kServer;
     const uint64_t count = faults_[static_cast<size_t>(kind)];
-    if (count > 0 || (can_be_drawn(subject_, largest, kind) && !lacks_level)) {
+    if (count > 0 || fired_.contains(kind) ||
+        (can_be_drawn(subject_, largest, kind) && !lacks_level)) {
       all["fault_" + fault_name(kind)] = count;
     }
   }

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,7 @@ class Coverage {
   std::vector<uint64_t> notes_ = std::vector<uint64_t>(kNoteCount);
   std::vector<uint64_t> faults_ = std::vector<uint64_t>(sim::FaultKind_MAX + 1);
   std::map<std::string, uint64_t> others_;
+  std::set<sim::FaultKind> fired_;  // also in runs that do not count for faults_
 };
 
 }  // namespace tally::tools

@@ -52,11 +52,14 @@ const std::string& message_of(const RunResult& result) {
 Json violation_json(const RunResult& result) {
   if (!result.violation) return {};
   const Violation& violation = *result.violation;
-  return Json::object({{"oracle", name_of(violation.oracle)},
-                       {"message", violation.message},
-                       {"event", violation.event},
-                       {"fingerprint", fingerprint(violation)},
-                       {"id", sim::failure_id(name_of(violation.oracle), violation.clause)}});
+  return Json::object(
+      {{"oracle", name_of(violation.oracle)},
+       {"message", violation.message},
+       {"event", violation.event},
+       {"fingerprint", fingerprint(violation)},
+       {"id", sim::failure_id(name_of(violation.oracle), violation.aliases.empty()
+                                                             ? violation.clause
+                                                             : violation.aliases.front())}});
 }
 
 std::string level_text(const RunSpec& spec) {

@@ -25,6 +25,18 @@ std::vector<std::string> never_seen(const sim::SweepRecord& record) {
   return names;
 }
 
+// The faults with an effect, by their names in `seen`: those whose runs were judged, and those
+// whose runs have ended with a known failure.
+sim::AttemptsByName judged_faults(const sim::SweepRecord& record) {
+  sim::AttemptsByName kinds;
+  for (const auto& [kind, fired] : record.work.faults) {
+    const auto seen = record.seen.find("fault_" + kind);
+    if (fired.good > 0 && seen != record.seen.end())
+      kinds[seen->first] = {seen->second, fired.good - std::min(fired.good, seen->second)};
+  }
+  return kinds;
+}
+
 }  // namespace
 
 const sim::FailedRun& shown_run(const sim::SweepRecord& record, const FailureKind& runs) {
@@ -55,8 +67,16 @@ std::vector<std::string> undone_work(const sim::SweepRecord& record, SweepScope 
   std::vector<std::string> reasons = neglected_requests(record.work);
   if (scope == SweepScope::kWhole) {
     for (const std::string& reason : neglected_faults(record.work)) reasons.push_back(reason);
-    if (record.known_count() > 0 && record.known_count() == record.seed_count)
+    for (const std::string& reason : neglected_checks(record.work)) reasons.push_back(reason);
+    sim::Attempts faults;
+    for (const auto& [name, one] : judged_faults(record)) faults.add(one);
+    const auto has_failed = [](const auto& one) { return one.second.false_runs() > 0; };
+    const bool has_outlived = faults.good > 0 && std::ranges::any_of(record.properties, has_failed);
+    if (record.known_count() > 0 && record.known_count() == record.seed_count && !has_outlived) {
       reasons.emplace_back("every run has ended with a known failure");
+    } else if (faults.good == 0 && faults.bad > 0) {
+      reasons.emplace_back("every run with a fault has ended with a known failure");
+    }
   }
   for (std::string& reason : reasons) reason.insert(0, "the sweep is vacuous: ");
   return reasons;
@@ -151,9 +171,21 @@ std::string checks_text(const sim::SweepRecord& record) {
 }
 
 std::string untested_text(const sim::SweepRecord& record) {
-  const std::vector<std::string> names = never_seen(record);
-  if (names.empty()) return {};
-  return fmt::format("not tested, because it happened in no run: {}\n", fmt::join(names, ", "));
+  std::vector<std::string> names = never_seen(record);
+  std::string cut_short;
+  for (const auto& [name, one] : judged_faults(record)) {
+    // A few runs always get past a known failure by luck, as with a kill before the first write.
+    if (5 * one.good >= one.total()) continue;
+    std::erase(names, name);
+    sim::add_to_list(
+        cut_short, ", ",
+        fmt::format("{} ({} of {})", name, with_commas(one.bad), with_commas(one.total())));
+  }
+  std::string text;
+  if (!names.empty())
+    text = fmt::format("not tested, because it happened in no run: {}\n", fmt::join(names, ", "));
+  if (cut_short.empty()) return text;
+  return text + "not tested, because a known failure follows: " + cut_short + "\n";
 }
 
 std::string story_text(const std::string& kind, const sim::FailureStory& story) {

@@ -131,6 +131,7 @@ int64_t Call::repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> s
 std::function<int64_t()> Call::begin_sync(const InodePtr& inode, SyncScope scope,
                                           std::shared_ptr<uint64_t> seen_error_count,
                                           int64_t result) const {
+  kernel.tell_use(TextUse::Kind::kSync, process, inode);
   return [=, seen = std::move(seen_error_count), is_of_program = process.command == 0,
           &count = kernel.disk_trouble_count,
           sync = kernel.volume.begin_sync(inode, scope)]() -> int64_t {

@@ -21,6 +21,7 @@ int64_t read_buffers(const Call& call, int number, const Buffers& buffers, int64
   const FilePtr file = call.file(number);
   require(file->can_read(), EBADF);
   check_alignment(*file, buffers, offset);
+  call.kernel.tell_use(TextUse::Kind::kRead, call.process, file->inode);
   if (offset != kAtPosition && file->type() != S_IFCHR) {
     const auto plain = call.file<PlainFile>(number, ESPIPE);
     return buffers.scatter(call, plain->read_at(static_cast<uint64_t>(offset), buffers.size()));
@@ -41,14 +42,20 @@ int64_t write_buffers(const Call& call, int number, const Buffers& buffers, int6
   require(file->can_write(), EBADF);
   check_alignment(*file, buffers, offset);
   std::string bytes = buffers.gather(call);
+  if (number == 1 || number == 2)
+    call.kernel.tell_use(TextUse::Kind::kPrint, call.process, nullptr, number, bytes);
   if (file->type() == S_IFCHR || (offset == kAtPosition && file->type() != S_IFREG)) {
     return write_all(call, file, std::move(bytes), 0,
                      [file](auto rest) { return file->write(rest); });
   }
   const auto plain = call.file<PlainFile>(number, ESPIPE);
   const uint64_t at = offset == kAtPosition ? plain->offset : static_cast<uint64_t>(offset);
+  const bool appends = (plain->flags & O_APPEND) != 0 || at == plain->inode->size;
   const int64_t count = offset == kAtPosition ? plain->write(bytes)
                                               : static_cast<int64_t>(plain->write_at(at, bytes));
+  bytes.resize(static_cast<size_t>(count));
+  if (appends)
+    call.kernel.tell_use(TextUse::Kind::kAppend, call.process, plain->inode, number, bytes);
   return call.wait_for_disk(call.finish_write(plain, at, count, flags));
 }
 

@@ -235,6 +235,9 @@ struct Kernel {
   void before_change(StepType type, std::string_view verb, const Found& at,
                      const Found* to = nullptr);
   void after_line(std::string_view line);
+  // Tells MachineOptions::on_text. `number` is the descriptor that has got `bytes`.
+  void tell_use(TextUse::Kind kind, const Process& process, const InodePtr& file, int number = -1,
+                std::string_view bytes = {}) const;
   Thread* thread_at_step() const { return step_stop ? find_thread(step_stop->tid) : nullptr; }
 
   // ---- processes.cpp
@@ -355,7 +358,7 @@ void enforce_memory_limit(Kernel& kernel, uint64_t more_bytes = 0);
 std::string damage_file(Kernel& kernel, const FileDamage& damage);
 
 // ---- signals.cpp
-void report_crash(Kernel& kernel, const Process& process, int signal);
+void note_crash(Kernel& kernel, const Process& process);
 siginfo_t signal_info(int signal, int code, int sender);
 siginfo_t signal_info(int signal, int code, const Process& sender);
 // To the whole process if `thread` is null.

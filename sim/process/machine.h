@@ -56,10 +56,12 @@ std::vector<Stack> printed_stacks(const std::string& output, int tid = 0);
 inline constexpr std::string_view kSdkDirectory = "/run/antithesis";
 inline constexpr std::string_view kSdkOutput = "/run/antithesis/sdk.jsonl";
 
-struct Crash {
-  std::string program;  // without its folder
-  int signal = 0;
-  bool is_of_command = false;
+struct ProgramExit {
+  int code = 0;
+  int signal = 0;  // 0 if the program has ended by itself
+  bool is_out_of_memory = false;
+
+  bool has_failed() const { return code != 0 || signal != 0; }
 };
 
 // A process is about to end by itself or by a signal, or is stuck for good.
@@ -68,6 +70,28 @@ struct Death {
   int tid = 0;
   int own_signal = 0;  // that it has brought upon itself, even if its handler exits
   bool is_of_command = false;
+  std::string program = {};  // without its folder
+  int parent = 0;
+  std::optional<ProgramExit> exit = {};  // unless it is stuck
+  bool ends_program = false;             // no other process of it stays
+};
+
+// What a process of the program, and not of a command, does with text that may be a log.
+struct TextUse {
+  enum class Kind : uint8_t {
+    kPrint,  // to the descriptor 1 or 2, wherever that leads
+    kAppend,
+    kRead,
+    kSync,
+  };
+
+  Kind kind;
+  int pid = 0;
+  std::string_view program = {};
+  std::string path = {};  // of a regular file, except for kPrint
+  std::string_view bytes = {};
+  bool is_stderr = false;   // the file is that of the descriptor 2
+  bool is_printed = false;  // so kPrint has had these bytes
 };
 
 struct CodePlace {
@@ -124,8 +148,7 @@ struct MachineOptions {
   std::function<bool(StepType type, std::string_view text)> on_step{};
   // A sentence for the story, such as which thread stalls.
   std::function<void(const std::string& text)> on_remark{};
-  // A process has died of a signal for its own fault.
-  std::function<void(const Crash&)> on_crash{};
+  std::function<void(const TextUse&)> on_text{};
   std::function<void(const Death&)> on_death{};
   // A thread is being delayed, just as it would by this order at `begin_ms`. Delays need this.
   std::function<void(const DelayOrder&, int64_t begin_ms, int tid)> on_delay{};
@@ -144,12 +167,6 @@ struct ProgramStart {
   std::string directory = "/data";
   // If nothing else runs, the machine gets a fresh root from this. The program runs as its user.
   ImagePtr image{};
-};
-
-struct ProgramExit {
-  int code = 0;
-  int signal = 0;  // 0 if the program has ended by itself
-  bool is_out_of_memory = false;
 };
 
 // Damage to a file below /data.

@@ -89,7 +89,7 @@ int sys_exit_group(const Call& call, int code) {
   const bool is_in_handler =
       call.thread.task && call.thread.last_fault != 0 &&
       std::ranges::any_of(stack_of(call.kernel, call.thread).frames, &StackFrame::is_interrupted);
-  if (is_in_handler) report_crash(call.kernel, call.process, call.thread.last_fault);
+  if (is_in_handler) note_crash(call.kernel, call.process);
   call.kernel.end_process(call.process, (code & 0xff) << 8,
                           is_in_handler ? call.thread.last_fault : 0);
   return 0;

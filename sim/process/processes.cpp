@@ -95,8 +95,17 @@ void Kernel::end_thread(Thread& thread) {
 
 void Kernel::end_process(Process& process, int status, int own_signal) {
   CHECK(!process.exit_status);
-  if (const Thread* thread = last_thread_of(process); thread != nullptr && options.on_death)
-    options.on_death({process.pid, thread->tid, own_signal, process.command != 0});
+  const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
+  if (options.on_death) {
+    const Thread* last = last_thread_of(process);
+    const auto stays = [&](const auto& one) {
+      return one.first != process.pid && one.second->command == 0 && !one.second->exit_status;
+    };
+    options.on_death(
+        {process.pid, last != nullptr ? last->tid : 0, own_signal, process.command != 0,
+         process.program.substr(process.program.rfind('/') + 1), process.parent, how,
+         (process.pid == first_pid && status != 0) || std::ranges::none_of(processes, stays)});
+  }
   for (const auto& thread : threads) {
     if (thread->process.get() == &process) end_thread(*thread);
   }
@@ -116,7 +125,6 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
       queue_signal(*this, *child, nullptr, signal_info(stop_signal, SI_USER, 1));
     }
   }
-  const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
   if (Process* parent = find_process(process.parent)) {
     siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process);
     info.si_status = how.code | how.signal;

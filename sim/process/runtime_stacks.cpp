@@ -25,7 +25,7 @@ std::string output_after_sigquit(Kernel& kernel, Process& process) {
   MachineOptions& options = kernel.options;
   options.on_remark = options.on_call = nullptr;
   options.on_step = nullptr;
-  options.on_crash = nullptr;
+  options.on_text = nullptr;
   options.on_death = nullptr;
   options.on_delay = [](const auto&...) {};
   options.on_line = [&](int, std::string_view line) {

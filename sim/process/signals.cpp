@@ -89,7 +89,7 @@ void interrupt_wait(Kernel& kernel, Thread& thread, const SignalAction& action) 
 void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
   constexpr std::array kFaults = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP};
   const bool is_crash = is_own && std::ranges::count(kFaults, signal) > 0;
-  if (is_crash) report_crash(kernel, process, signal);
+  if (is_crash) note_crash(kernel, process);
   // SIGPIPE is how most pipelines end, but no server should.
   const bool ends_server = process.parent == 1 && (signal == SIGPIPE || signal == SIGXFSZ);
   kernel.end_process(process, signal, is_crash || ends_server ? signal : 0);
@@ -121,11 +121,8 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
 
 }  // namespace
 
-void report_crash(Kernel& kernel, const Process& process, int signal) {
-  const Crash crash{process.program.substr(process.program.rfind('/') + 1), signal,
-                    process.command != 0};
-  if (kernel.options.on_crash) kernel.options.on_crash(crash);
-  if (!crash.is_of_command && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
+void note_crash(Kernel& kernel, const Process& process) {
+  if (process.command == 0 && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
 }
 
 siginfo_t signal_info(int signal, int code, const Process& sender) {

@@ -249,11 +249,10 @@ void ProcessCluster::count_work() {
 
 void ProcessCluster::add_remarks() {
   for (const auto& node : nodes_) {
-    if (phase_ < Phase::kLastWork || node->program().launch().probe || !node->has_fallen_silent())
-      continue;
-    findings_.remark(fmt::format(
-        "n{} has served, but not since its last start, although it was asked; give it a probe",
-        node->id().value()));
+    if (phase_ < Phase::kLastWork || !node->has_fallen_silent()) continue;
+    findings_.remark(
+        fmt::format("n{} has served, but not since its last start, although it was asked{}",
+                    node->id().value(), node->program().launch().probe ? "" : "; give it a probe"));
   }
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
   if (records_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
@@ -275,7 +274,7 @@ void ProcessCluster::add_remarks() {
 void ProcessCluster::finish(Digest& /*digest*/) {
   RunResult& result = run_.result;
   programs_.reads_half_lines = true;
-  for (Program* program : programs_.all) program->machine().flush_lines();
+  for (Program* program : programs_.all) program->flush_lines();
   programs_.reads_half_lines = false;
   findings_.end_run();
   for (const auto& node : nodes_) node->finish();

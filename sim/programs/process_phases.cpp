@@ -140,6 +140,16 @@ void ProcessCluster::enter(Phase phase) {
 // The run may have become another one just before, so all that is planned is read only here.
 void ProcessCluster::begin_stage(uint64_t stage) {
   const Params& params = run_.spec.params;
+  if (stage == 1 && clients_->is_warming_up()) {
+    const Duration pause = ms(std::max<int64_t>(1, stage_ms(params) / 4));
+    if (entered_at_ == programs_.test_begin)
+      run_.narrator.write_line(
+          {programs_.now(), {Who::kPhase}, "further faults wait until a client reaches a node"});
+    entered_at_ += pause;
+    programs_.plan_delay += pause;
+    run_.result.test_begin += pause;
+    return run_.hosts.queue.push(programs_.now() + pause, EventKind::kStage, 0, stage);
+  }
   const VirtualTime begin = entered_at_;
   const Duration end = ms(stage_ms(params)) * static_cast<int64_t>(stage + 1);
   if (stage == 0) take_own_seed();

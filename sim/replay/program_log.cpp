@@ -131,6 +131,19 @@ bool is_error_line(std::string_view line) {
   return false;
 }
 
+bool is_fatal_line(std::string_view line) {
+  const auto is_fatal = [&](std::string_view word) {
+    std::string lower(word);
+    for (char& c : lower) c = is_letter(c) ? static_cast<char>(c | 0x20) : c;
+    const bool is_of_glog = word.data() == line.data() && word.size() >= 5 && word[0] == 'F' &&
+                            word.find_first_not_of(kDigitCharacters, 1) == word.npos;
+    return is_of_glog || is_among(lower, " fatal ftl panic panicked emerg emer assert assertion ");
+  };
+  return line.starts_with("terminate called") ||
+         (is_error_line(line) &&
+          (line_has(line, "!!! ") || std::ranges::any_of(words_of_line(line), is_fatal)));
+}
+
 std::string shape_of_line(std::string_view line) {
   return shape_of(without_colours(line), /*keeps_quoted=*/false);
 }
@@ -236,6 +249,11 @@ std::string ProgramLog::last_words(VirtualTime since) const {
 std::string ProgramLog::last_complaint(VirtualTime since) const {
   if (const Error* error = first_error(since)) return error->first.text();
   return !last_lines_.empty() && is_error_line(last_lines_.back()) ? last_lines_.back() : "";
+}
+
+bool ProgramLog::has_first_error_before(VirtualTime time, VirtualTime since) const {
+  const Error* error = first_error(since);
+  return error != nullptr && error->first_at < time;
 }
 
 std::string ProgramLog::symptom(VirtualTime since) const {

@@ -23,6 +23,9 @@ inline bool is_error(const TraceLine& line) {
   return line.is_log() && is_error_line(without_colours(line.words));
 }
 
+// True if such an error has a word that programs use for their end, such as "fatal" or "assertion".
+bool is_fatal_line(std::string_view line);
+
 // Returns the words of a line, without those that differ between runs: numbers, dates, paths and
 // names in single quotes. Stored scenarios contain shapes, so a change can make them fail.
 std::string shape_of_line(std::string_view line);
@@ -59,6 +62,7 @@ class ProgramLog {
   std::string last_complaint(VirtualTime since) const;
   // The symptom of that first error, or "" if there is none.
   std::string symptom(VirtualTime since) const;
+  bool has_first_error_before(VirtualTime time, VirtualTime since) const;
 
  private:
   // All errors with one shape.

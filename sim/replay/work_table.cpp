@@ -50,10 +50,23 @@ std::vector<std::string> neglected_faults(const Work& work) {
   return reasons;
 }
 
+std::vector<std::string> neglected_checks(const Work& work) {
+  constexpr uint64_t kAttemptCountMin = 20;  // fewer may all meet faults
+  std::vector<std::string> reasons;
+  for (const auto& [name, attempts] : work.checks) {
+    if (attempts.total() == 0) reasons.push_back("it has no " + printable(name));
+    if (attempts.total() < kAttemptCountMin || 200 * attempts.good >= attempts.total()) continue;
+    reasons.push_back(fmt::format(
+        "before healing, {} give {} {}", counted(attempts.total(), "request"),
+        attempts.good == 0 ? "no" : "only " + with_commas(attempts.good), printable(name)));
+  }
+  return reasons;
+}
+
 std::string work_text(const Work& work) {
   std::string text;
   for (const WorkTable& table : kWorkTables) {
-    if (table.rows == &Work::faults || (work.*table.rows).empty()) continue;
+    if (table.columns.back().empty() || (work.*table.rows).empty()) continue;
     std::vector<std::vector<std::string>> rows = {{std::string(table.name)}};
     rows[0].insert(rows[0].end(), table.columns.begin(), table.columns.end());
     for (const auto& [name, one] : work.*table.rows) {
@@ -62,6 +75,10 @@ std::string work_text(const Work& work) {
     }
     text += aligned_table(rows);
   }
+  std::string checked;
+  for (const auto& [name, one] : work.checks)
+    add_to_list(checked, ", ", printable(name) + " " + with_commas(one.good));
+  if (!checked.empty()) text += "checked: " + checked + "\n";
   if (!work.places.empty()) {
     const auto is_tried = [](const auto& place) { return place.second > 0; };
     text += fmt::format(

@@ -19,16 +19,20 @@ struct WorkTable {
 };
 inline constexpr std::array kAttemptFields = {&Attempts::good, &Attempts::bad,
                                               &Attempts::unfinished};
-inline constexpr std::array<WorkTable, 3> kWorkTables = {
+inline constexpr std::array<WorkTable, 4> kWorkTables = {
     {{"requests", &Work::requests, {"answered", "failed", "unknown"}},
      {"actions", &Work::actions, {"succeeded", "failed", "interrupted"}},
-     {"faults", &Work::faults, {"fired", "idle"}}}};
+     {"faults", &Work::faults, {"fired", "idle"}},
+     {"checks", &Work::checks, {"checked", "missed"}}}};
 
 void add_work(const Work& work, Work& sum);
 // Says which kinds of requests hardly ever work.
 std::vector<std::string> neglected_requests(const Work& work);
 // Says which actions never work, and whether no fault does. That needs all runs of a sweep.
 std::vector<std::string> neglected_faults(const Work& work);
+
+// Says what the model has never had to check. That needs all runs too.
+std::vector<std::string> neglected_checks(const Work& work);
 
 // Whole lines, or "".
 std::string work_text(const Work& work);

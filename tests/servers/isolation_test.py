@@ -57,22 +57,37 @@ class IsolationTest(ToyTest):
         for page in "report.html", "check.html":
             self.assertIn('<figure class="cycle"><svg', (self.folder / page).read_text())
 
-    def test_only_real_time_shows_a_lost_list(self):
+    def test_a_lost_list_is_a_lost_write_at_any_level(self):
         plan = operations("txn append gone 1") + fault("KILL", 100)
-        self.database("")
-        self.assertEqual(self.outcome(plan), "isolation: G-single-realtime")
+        for level in "strong-session-serializable", "read-committed", "strict-serializable":
+            self.database(f'isolation: "{level}"')
+            self.assertEqual(self.outcome(plan), "isolation: lost write")
+        self.assertEqual(self.result["violation"]["id"], "isolation/g-single-realtime")
         self.database('known: "isolation: G-single"')
         self.sweep("1..1", "--scenario", self.story(plan), code=1)
-        self.database('admits: "G-single-realtime"')
-        self.assertEqual(self.outcome(plan), "ok")
-        self.database('isolation: "serializable"')
-        self.assertEqual(self.outcome(plan), "ok")
-        self.assertIn("lack an acknowledged append", str(self.result["remarks"]))
+        for top in 'admits: "G-single-realtime"', 'admits: "lost write" isolation: "serializable"':
+            self.database(top)
+            self.assertEqual(self.outcome(plan), "ok")
         self.assertEqual(self.outcome(operations("txn append a 1", "txn append a 1")),
                          "unsupported")
 
+    def test_a_weak_level_gives_the_last_reads_time_to_catch_up(self):
+        for lag, wanted in (0.8, "ok"), (99, "isolation: lost write"):
+            self.python(f"""
+                def answer(_, verb, key, item=None):
+                    if item:
+                        values[int(item)] = time.time() + {lag}
+                    return "ok" if item else [one for one in values if values[one] < time.time()]
+                serve(answer)
+            """, LISTS + 'isolation: "serializable" request { text: "txn append a {unique}" }')
+            self.assertEqual(self.outcome(), wanted)
+
     def test_a_sweep_fails_even_if_only_its_run_without_faults_does(self):
-        self.python("""serve(lambda *words: " ".join(["[]"] * words.count("read")))""", LISTS)
+        self.python("""
+            def answer(_, verb, key):
+                values[key] = True
+                return "[]" if "a" in values else "[7]"
+            serve(answer)""", LISTS + 'request { text: "txn read b" }')
         story = self.story(operations("txn read a"))
         self.assertIn("only the run without faults",
                       self.sweep("1..1", "--scenario", story, code=1))
@@ -87,11 +102,11 @@ class IsolationTest(ToyTest):
     @unittest.skipUnless(shutil.which("redis-server"), "it needs Redis")
     def test_the_built_in_client(self):
         plan = operations("txn read a append a 1 read a append b 2") + fault("KILL", 100)
-        for setting, wanted in ("yes", "ok"), ("no", "isolation: G-single-realtime"):
+        for setting, wanted in ("yes", "ok"), ("no", "isolation: lost write"):
             self.write("cluster.txtpb", 'nodes { count: 1 ready_when: "Ready to accept" run: '
                        f'"redis-server --protected-mode no --appendonly {setting}" }}{FAST}{LISTS}')
             self.assertEqual(self.outcome(plan), wanted)
-        self.assertIn("read a → [], append a 1, read a → [1], append b 2",
+        self.assertIn('txn read a append a 1 read a append b 2 → "[] [1]"',
                       self.result["violation"]["message"])
 
     def test_wrong_files_and_answers(self):

@@ -82,7 +82,8 @@ class EventualConsistency(JudgeTest):
         for model in "set", "counter", "register", "kv":
             for flaw, rule in [("mute", "the healed nodes do not agree"),
                                ("forgets", "an acknowledged write is lost"),
-                               ("invents", "a read shows what nobody has written")]:
+                               ("invents", "a read shows what nobody has written: "
+                                           "value never written")]:
                 with self.subTest((model, flaw)):
                     self.assertEqual(self.outcome(self.cluster(model, flaw)),
                                      "eventual consistency: " + rule)
@@ -94,7 +95,10 @@ class EventualConsistency(JudgeTest):
     def test_a_file_can_admit_a_loss_after_a_fault_and_nothing_else(self):
         admits = 'admits: "an acknowledged write is lost"'
         kill = self.write("kill.txtpb", KILL)
-        self.assertEqual(self.outcome(self.cluster("set", "forgets") + admits, scenario=kill), "ok")
+        for model in "set", "counter", "register":
+            self.outcome(self.cluster(model, "forgets") + "keys: 1 " + admits, scenario=kill)
+            self.assertIn("not for a write that was sent after healing", str(self.result))
+        self.assertEqual(self.outcome(self.cluster("set", "skips") + admits, scenario=kill), "ok")
         self.assertIn("the file admits 'an acknowledged write is lost'",
                       self.result["remarks"])
         self.assertIn("is lost", self.outcome(self.cluster("set", "forgets") + admits))

@@ -60,7 +60,6 @@ class Known(ToyTest):
             return self.sweep("1..1", "--scenario", self.story(fault("KILL", 100)), code=code)
 
         for form, one, same, other in [
-                ("exit %s", "1", "1", "101"),
                 ("echo panicked at None, a.rs:%s; exit 1", "10:5", "10:7", "105:5"),
                 ("echo cannot open /data/%s; exit 1", "wal/1a.log", "wal/27.log", "id"),
                 ("echo SUMMARY: AddressSanitizer: %s", "SEGV 0x1 in f", "SEGV 0x2 in f", "leak"),
@@ -85,7 +84,7 @@ class Known(ToyTest):
         self.assertIn("every run has ended with a known failure", self.sweep("1..3", code=4))
 
     def test_the_answers_before_a_known_failure_are_judged(self):
-        self.python(LOSSY_LOG.replace("items = []", "items = []; assert not IS_RESTARTED"),
+        self.python(LOSSY_LOG.replace("items = []", "items = []; IS_RESTARTED and sys.exit(1)"),
                     'model: "log" known: "does not start again"')
         kill = fault("KILL", 200)
         self.assertIn("does not start again", self.outcome(operations("append k0 5") + kill))
@@ -94,7 +93,8 @@ class Known(ToyTest):
 
     def test_the_signal_of_a_known_end_is_no_new_failure(self):
         self.shell("[ -e f ] && kill -SEGV $$; : > f; echo is up; sleep 99", 'known: "start again"')
-        self.assertIn("does not start again", self.outcome(fault("KILL", 100)))
+        self.assertIn(", 1 known", self.sweep("1..1", "--scenario", self.story(fault("KILL", 100)),
+                                              code=4))
 
     def test_a_check_that_a_known_failure_prevents_is_counted(self):
         self.write("cluster.txtpb",
@@ -113,6 +113,29 @@ class Known(ToyTest):
         self.python(LOSSY_LOG,
                     'model: "log" check: "cat {here}/verdict" known: "is lost" known: "known"')
         self.assertEqual(self.outcome(operations("append k0 5", "read k0")), "rule: new rule")
+
+    def test_no_line_is_offered_that_hides_every_exit(self):
+        script = "[ -e f ] && exit 1; : > f; echo is up; sleep 99"
+        plan = "--scenario", self.story(fault("KILL", 100))
+        self.shell(script)
+        self.assertNotIn("known: ", self.sweep("1..1", *plan, code=1))
+        self.shell(script, 'known: "exits with the code 1"')
+        self.assertIn("line hides all such failures", self.sweep("1..1", *plan, code=4))
+
+    def test_a_known_assertion_does_not_end_its_run(self):
+        line = """echo '{"antithesis_assert": {"assert_type": "unreachable", "id": "%s"}}'"""
+        for then, code, words in [(":", 0, "3 known"), (line % "new", 1, "assertion: new"),
+                                  ("exit 1", 1, "does not start again")]:
+            with self.subTest(then):
+                self.shell(f"{line % 'old'}; [ -e f ] && {then}; : > f; echo is up; sleep 99",
+                           'known: "old" survives: [KILL]')
+                self.assertIn(words, self.sweep("1..3", code=code))
+
+    def test_a_fault_that_always_leads_to_a_known_failure_is_not_tested(self):
+        self.shell("trap 'echo panic: no stop; exit 2' TERM; echo is up; "
+                   "while sleep 0.05; do :; done", 'survives: [STOP, PAUSE] known: "no stop"')
+        self.assertRegex(self.sweep("1..12"),
+                         r"not tested, because a known failure follows: fault_stop \((\d+) of \1\)")
 
     def test_an_empty_text_would_hide_everything(self):
         self.fragile('known: " "')
@@ -212,6 +235,8 @@ class Admissions(ToyTest):
                 def answer(verb, key, value=None):
                     if value is not None and ({kept} or value != "6"):
                         values[value] = key
+                    if verb == "add" and int(value) > 6:
+                        ask(IPS[ID % 2], "copy", key, value)
                     return "ok" if value else " ".join(one for one in values if values[one] == key)
                 serve(answer)
             """, 'model: "set" consistency: "eventual" admits: "the healed nodes do not agree"',

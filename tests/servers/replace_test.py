@@ -55,7 +55,7 @@ class MembersTest(ToyTest):
 
     def test_a_new_member_may_neither_panic_nor_fail_for_ever(self):
         self.cluster(node='test -z "$2" || { echo panic: no; exit 2; };')
-        self.assertEqual(self.outcome(REPLACE), "process: a server does not start again: panic no")
+        self.assertEqual(self.outcome(REPLACE), "process: a process crashes: panic no")
         self.cluster(node='test -z "$2" || { echo error: no; exit 1; };')
         self.assertEqual(self.outcome(REPLACE),
                          "liveness: a healed node does not work again: error no")

@@ -52,7 +52,7 @@ def replica(function, key, value=None):
     time.sleep(0.04 if FLAW == "slow" and value is None else 0)
     with lock:
         if value is not None:
-            if FLAW != "forgets" or len(writes) < 2:
+            if (FLAW != "forgets" or len(writes) < 2) and (FLAW != "skips" or len(value) > 1):
                 learn([f"{len(writes):05} {sys.argv[3]} {key} {value} ."])
             return "ok"
         values = [line.split()[3] for line in sorted(writes) if line.split()[2] == key]

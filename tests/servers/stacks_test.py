@@ -73,14 +73,14 @@ class StackTest(CompiledTest):
         return subprocess.run([*command, "-nx", "-batch", *(f"-ex={one}" for one in commands)],
                               cwd=self.folder, capture_output=True, text=True, check=True).stdout
 
-    def test_the_top_frames_tell_crashes_apart_unless_the_log_does(self):
+    def test_the_top_frames_tell_crashes_apart(self):
         self.compile(CRASHES)
         for how, ending in [("1", "11: in first < main"), ("2", "11: in second < main"),
                             ("h", "11: in first < main"), ("w", "11: in second < main"),
                             ("d", "11: in deep"), ("n", "11: in main"), ("a", "6: in main"),
-                            ("e", "code 11: in first < main"),
+                            ("e", "11: in first < main"),
                             ("f", "a process crashes: .*11: in first < main"),
-                            ("l", "no room"), ("x", "exits with the code 3")]:
+                            ("l", "no room: in main"), ("x", "exits with the code 3")]:
             self.assertRegex(self.crash(how), ending + "$")
         self.compile(CRASHES, "-s")
         self.assertNotEqual(self.crash("1"), self.crash("2"))
@@ -128,7 +128,7 @@ class StackTest(CompiledTest):
     def test_the_runtime_errors_of_go_are_told_apart(self):
         self.compile_go(GO_PANICS)
         self.assertRegex(self.crash("1"), "nil pointer dereference: in main.first < main.main$")
-        self.assertRegex(self.crash("2"), "panic no room$")
+        self.assertRegex(self.crash("2"), "panic no room: in main.main$")
         self.assertIn("as it panics:\n    main.main (server.go:5)", self.explain())
 
     def test_the_core_of_a_crash_or_an_exit_is_small_and_changes_nothing(self):

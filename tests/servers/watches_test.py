@@ -49,6 +49,7 @@ CLIENT = "for line in sys.stdin: print(ask(NODE, f'{ID}.{os.getpid()}', *line.sp
 WATCH = 'model: "watch"'
 LOG = 'model: "log" operations: ["read", "append", "watch"]'
 THREE = "watch 1", "put k0 a", "put k0 b", "get k0", "put k1 c", "poll"
+STALE = "a read is stale: stale read"
 ALL = "10:k0=a 20:k0=b 30:k1=c"
 
 
@@ -68,9 +69,9 @@ class WatchTest(ToyTest):
                  "reply.replace('30', '15') if verb != 'get' else reply"),
                 ("two changes have one revision", {"20": "10"}),
                 ("a change has two revisions", {"20": "21"}),
-                ("a read is stale", {"b": "a"}),
-                ("a read is stale", {"b": "nil"}),
-                ("a read is stale", {"b": "a", "20": "unknown"}),
+                (STALE, {"b": "a"}),
+                (STALE, {"b": "nil"}),
+                (STALE, {"b": "a", "20": "unknown"}),
                 ("a read shows what nobody has written", {"c": "a"}),
                 ("events are out of order", {ALL: "10:k0=a 30:k1=c 20:k0=b"}),
                 ("an event comes twice", {ALL: ALL + " 30:k1=c"}),
@@ -80,7 +81,8 @@ class WatchTest(ToyTest):
                  "'unknown' if reply == '20' else reply.replace('20:k0=b', '')"),
                 ("an event shows what nobody has written", {ALL: ALL + " 35:k1=nil"}),
                 ("an event shows what nobody has written", {"10": "failed"}),
-                ("a watch begins at the wrong revision", {ALL: "20:k0=b 30:k1=c"}),
+                ("a watch begins at the wrong revision: it skips its first event",
+                 {ALL: "20:k0=b 30:k1=c"}),
                 ("a watch does not catch up", {ALL: "10:k0=a"}),
                 ("a watch does not catch up", "'failed' if verb == 'poll' else reply"),
                 ("a revision is wrongly called compacted", {ALL: "compacted"})]:
@@ -100,7 +102,7 @@ class WatchTest(ToyTest):
         requests = "watch 1", "put k0 a", "delete k0", "get k0", "put k0 b", "get k0", "poll"
         hidden = "reply.replace('20:k0=nil', '')"
         for flaw, wanted in [("reply", "ok"), (hidden, "watch: a watch skips an event"),
-                             (f"'nil' if reply == 'b' else {hidden}", "watch: a read is stale")]:
+                             (f"'nil' if reply == 'b' else {hidden}", "watch: " + STALE)]:
             self.assertEqual(self.verdict(f"'unknown' if reply == '20' else {flaw}", requests),
                              wanted)
 
@@ -108,7 +110,7 @@ class WatchTest(ToyTest):
         self.assertEqual(self.verdict(
             {"a": "nil", "30": "unknown", "50": "unknown"},
             ("put k0 a", "get k0", "put k0 b", "delete k0", "put k0 c", "delete k0", "watch 1")),
-            "watch: a read is stale")
+            "watch: " + STALE)
 
     def test_only_a_node_that_need_not_serve_may_refuse_to_resume(self):
         node = STORE.replace("serve(answer)", """

@@ -90,6 +90,38 @@ class Requests(ToyTest):
                 """, REGISTER, count=2)
                 self.assertEqual(self.outcome(fault("KILL", 300, node=2)), wanted)
 
+    def test_a_probe_does_not_replace_the_duty_to_serve(self):
+        self.python('serve(lambda *words: "unknown" if IS_RESTARTED else "ok")', BANK, count=3,
+                    nodes='ready_when: "is up" probe: "true"')
+        self.assertEqual(self.outcome(fault("KILL", 300, node=2)),
+                         "liveness: a healed node does not serve again")
+
+    def test_faults_wait_for_free_clients_or_the_sweep_is_vacuous(self):
+        for first, code, words in [("", 1, "a client fails: it has restarted"),
+                                   ("time.sleep(0.9)", 1, "a client fails: it has restarted"),
+                                   ("sys.stdin.read()", 0, "no client reaches a node before"),
+                                   ("while not select.select([0], [], [], 999)[0]: pass", 4,
+                                    "it has no messages from clients while faults act")]:
+            with self.subTest(first):
+                self.python("serve(lambda *words: os.getpid())", 'model: "none" survives: [KILL]',
+                            client=f"""
+                    import select
+                    {first}
+                    seen = {{time.sleep(0.05) or ask(NODE, "pid") for _ in range(8)}}
+                    sys.exit("it has restarted" if len(seen - {{"unknown"}}) > 1 else 0)""")
+                file = self.folder / "cluster.txtpb"
+                file.write_text(file.read_text().replace("clients {", "clients { free: true"))
+                self.assertIn(words, self.sweep("1..6", "--set", "boot_seed=1", "--set",
+                                                "duration_ms=500", code=code))
+                if code == 1:
+                    self.check_sharing("cluster.txtpb", range(1, 5))
+
+    def test_what_the_model_never_gets_makes_merged_shards_vacuous(self):
+        self.python("serve(register)", 'model: "register" request { text: "read {key}" }')
+        for shard in "1/2", "2/2":
+            self.sweep("1..4", "--shard", shard, "--out", "shards")
+        self.assertIn("give no acknowledged writes", self.sim("merge", "shards", codes=(4,)))
+
     def test_the_last_client_reaches_each_node_whatever_ports_it_uses(self):
         for start in ("", "link.bind(('', 5000))", "door = socket.create_server(('', 0))",
                       "door = socket.create_server(('', 5000))"):

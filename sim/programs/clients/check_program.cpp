@@ -40,8 +40,9 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   options.on_sdk_line = [&](std::string_view line) {
     read_sdk_line(programs, {Who::kCheck}, line);
   };
-  options.on_crash = [&](const Crash& crash) {
-    programs.findings.remark("the process " + text_of(crash));
+  options.on_death = [&](const Death& death) {
+    if (death.own_signal != 0)
+      programs.findings.remark("the process " + Endings().classify(death, {}).text());
   };
   Machine machine(std::move(options));
   const std::string error = machine.start(launch->start);

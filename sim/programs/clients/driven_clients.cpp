@@ -69,6 +69,9 @@ class DrivenClients final : public ProgramClients {
     FinalParts parts = model_->final_requests(*healed_);
     const bool asks_all = model_->traits().reads_at_own_node;
     if (!asks_all) parts.emplace_back([this] { return make_duties(programs_, *healed_); });
+    // What is admitted must be over by now, so the last writes are read too.
+    if (!asks_all && (!setup.allowances.admitted.empty() || model_->traits().has_isolation))
+      parts.emplace_back([this] { return make_read_back(*model_, *healed_); });
     final_requests_ =
         in_turn(std::move(parts), asks_all ? kLeastPause : setup.election_timeout / 10);
     choose_final_request(std::nullopt);
@@ -92,7 +95,7 @@ class DrivenClients final : public ProgramClients {
     if (setup.check || result.history.empty()) result.jepsen_history = text.json;
     count_requests(result);
     if (findings_.is_decided()) return;
-    report_checked(model_->check(history_), findings_);
+    report_checked(check(), findings_);
     // A check program may rely on the final requests.
     if (is_done_) return run_check(programs_, text, result);
     if (setup.check && !findings_.is_decided())
@@ -119,6 +122,7 @@ class DrivenClients final : public ProgramClients {
     ClientAlarm alarm;
   };
 
+  Checked check() const { return model_->check(history_, {is_done_, findings_.admission_times()}); }
   uint32_t prober() const { return clients_.client_count() - 1; }
 
   size_t number_of(const Driven& one) const {
@@ -249,6 +253,7 @@ class DrivenClients final : public ProgramClients {
                                    call.return_time, call.key,
                                    !call.is_read && call.status == Call::Status::kUnknown});
       }
+      if (!call.follows_healing) model_->count_checks(call, result.work.checks);
       if (call.client == prober()) continue;
       Attempts& attempts = result.work.requests[model_->kind_of(call.request)];
       ++(call.is_answered()                     ? attempts.good
@@ -259,7 +264,7 @@ class DrivenClients final : public ProgramClients {
 
   void report_no_recovery() {
     if (findings_.failure()) return;
-    if (model_->traits().explains_stalls) findings_.report_all(model_->check(history_).findings);
+    if (model_->traits().explains_stalls) findings_.report_all(check().findings);
     if (std::optional<Finding> finding = final_requests_->complaint()) {
       finding->message.insert(0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
                                              programs_.setup.recovers_within / ms(1)));

@@ -96,7 +96,7 @@ std::optional<Duty> duty_of_node(const Programs& programs, const CallHistory& hi
     if (has_reply) replied_to.insert(programs.setup.model->kind_of(call.request));
     if (call.is_answered()) answered.insert(programs.setup.model->kind_of(call.request));
   }
-  if (replied_to.empty() || programs.setup.nodes[number].probe) return std::nullopt;
+  if (replied_to.empty()) return std::nullopt;
   if (has_failed_early || may_be_out(programs, number)) {
     excuse(programs, to_string(programs.who(number)),
            has_failed_early ? kFailedEarly : "because of an action or damage; give it a probe");
@@ -162,7 +162,7 @@ class OpenDuties final : public FinalRequests {
     if (duty.reader) {
       return Finding{Oracle::kLiveness, "a healed node does not serve again",
                      fmt::format("n{} serves no request, although it has done so before. If it "
-                                 "need not, give it a probe",
+                                 "need not, give it `has_data: false`",
                                  programs_.setup.data_nodes[*duty.reader] + 1)};
     }
     return Finding{Oracle::kLiveness,

@@ -18,6 +18,8 @@ class ProgramClients {
   virtual void boot() {}
   // The test begins.
   virtual void start() = 0;
+  // Returns true while faults should wait, because no client has begun its work.
+  virtual bool is_warming_up() const { return false; }
   // These handle the events kClientOperation and kClientWake.
   virtual void on_operation(uint32_t /*client*/, uint64_t /*lane*/) {}
   virtual void wake(uint32_t client) = 0;

@@ -8,6 +8,7 @@
 #include "core/text.h"
 #include "sim/checker/transactions.h"
 #include "sim/programs/config/field_reader.h"
+#include "sim/programs/findings/names.h"
 
 namespace tally::sim {
 namespace {
@@ -135,6 +136,10 @@ class ModelReader : public FieldReader {
       if (is_judged && oracle.oracle != Oracle::kLinearizability)
         judged.insert(judged.end(), oracle.clauses.begin(), oracle.clauses.end());
     }
+    if (setup_.has_judge()) {
+      for (std::vector<std::string>* names : {&built_in, &judged})
+        names->insert(names->end(), kHarmNames.begin() + 1, kHarmNames.end());
+    }
     const auto has_it = [&](const std::string& one) { return one.find(rule) != one.npos; };
     const bool seems_built_in = !closest_word(rule, built_in).empty() ||
                                 std::ranges::count(built_in, rule) > 0 ||
@@ -146,8 +151,14 @@ class ModelReader : public FieldReader {
 
   void read_known_failures() {
     for (int i = 0; i < file_.known_size(); ++i) {
-      setup_.allowances.known.push_back(
-          part_of_line(fmt::format("known[{}]", i), "known", file_.known(i)));
+      const std::string field = fmt::format("known[{}]", i);
+      const std::string text = part_of_line(field, "known", file_.known(i));
+      if (!error_.empty()) return;
+      setup_.allowances.known.push_back(text);
+      if (const std::optional<std::string> hidden = class_hidden_by(text))
+        warn(field, fmt::format("this `known` line hides {}. Remove it, and take the lines that a "
+                                "sweep then offers",
+                                *hidden));
     }
   }
 

@@ -1,9 +1,11 @@
 // One thing that is wrong in a run of real programs.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "sim/page/cycle.h"
@@ -12,6 +14,21 @@
 #include "sim/world/scene.h"
 
 namespace tally::sim {
+
+// What can go wrong with data in any model. docs/anomalies.md defines these.
+enum class Harm : uint8_t { kOther, kLostWrite, kStaleRead, kNeverWritten, kAppliedTwice };
+
+inline constexpr std::array<std::string_view, 5> kHarmNames = {
+    "", "lost write", "stale read", "value never written", "applied twice"};
+
+inline std::string name_of(Harm harm) { return std::string(kHarmNames[static_cast<size_t>(harm)]); }
+
+// Rules that say nothing of the cause.
+inline constexpr const char* kNoOrder = "no order explains what clients saw";
+inline constexpr const char* kValidHistory = "the history is valid";
+inline constexpr const char* kNoValidHistory = "the clients print no valid history";
+inline constexpr const char* kCheckFails = "the check program fails";
+inline constexpr const char* kClientFails = "a client fails";
 
 struct Finding {
   // How the verdict lists `calls` behind the message.
@@ -24,6 +41,13 @@ struct Finding {
   // What tells breaches of one rule apart, in words that other runs share.
   std::string symptom = {};
   Quotes quotes = Quotes::kPlain;
+  Harm anomaly = Harm::kOther;
+  Harm rival = Harm::kOther;         // that explains the history just as well
+  std::optional<size_t> write = {};  // the call that has come to harm
+  // The rule is broken when this call has ended. By default, it is the last of `calls`.
+  std::optional<size_t> shown_by = {};
+  // By these, files of earlier releases know it. The first gives the id, which never changes.
+  std::vector<std::string> former_clauses = {};
   Cycle cycle = {};
   std::optional<Scene> scene = {};
 };

@@ -7,34 +7,10 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
-#include "sim/plan/failure_id.h"
+#include "sim/programs/findings/instances.h"
+#include "sim/programs/findings/names.h"
 
 namespace tally::sim {
-namespace {
-
-// A server can promise less of its answers, but it must start and keep running.
-bool is_about_answers(Oracle oracle) {
-  return oracle != Oracle::kProcess && oracle != Oracle::kLiveness && oracle != Oracle::kSetup &&
-         oracle != Oracle::kClient && oracle != Oracle::kLinearizability;
-}
-
-std::string clause_of(const Finding& finding) {
-  return finding.symptom.empty() ? finding.rule : with_symptom(finding.rule, finding.symptom);
-}
-
-// "line 10" is not in "line 105", and G0 is no G0-realtime.
-bool has_text(Oracle oracle, const std::string& clause, const std::string& text) {
-  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
-  const std::string whole = fingerprint(Violation{oracle, clause, {}});
-  for (size_t at = whole.find(text); at != whole.npos; at = whole.find(text, at + 1)) {
-    const size_t end = at + text.size();
-    if (oracle == Oracle::kIsolation && whole[end] == '-') continue;
-    if (!is_digit(whole[end]) || !is_digit(whole[end - 1])) return true;
-  }
-  return false;
-}
-
-}  // namespace
 
 std::string fit_for_verdict(std::string_view text) {
   constexpr size_t kBytesMax = 2000;
@@ -56,19 +32,33 @@ VirtualTime Findings::end_of(const Call& call) const {
   return call.return_time ? VirtualTime(Duration(*call.return_time)) : now();
 }
 
-// A rule is broken when the last of the requests that show it has ended.
-bool Findings::is_admitted(const Finding& finding) const {
-  if (!is_about_answers(finding.oracle)) return false;
-  VirtualTime broken_at = finding.calls.empty() ? now() : VirtualTime();
-  for (const size_t index : finding.calls) broken_at = std::max(broken_at, end_of(history_[index]));
-  const auto [begin, end] = allowances_.admitted.equal_range(finding.rule);
-  return std::any_of(begin, end,
-                     [&](const auto& one) { return follows_fault(broken_at, one.second); });
+std::string Findings::admitted_as(const Finding& finding) const {
+  if (harms_late_write(finding, history_)) return {};
+  const VirtualTime broken_at{Duration(broken_at_ns(finding, history_))};
+  for (const std::string& name : names_to_admit(finding)) {
+    const auto [begin, end] = allowances_.admitted.equal_range(name);
+    if (std::any_of(begin, end,
+                    [&](const auto& one) { return follows_fault(broken_at, one.second); }))
+      return name;
+  }
+  return {};
+}
+
+std::set<VirtualTime> Findings::admission_times() const {
+  std::set<VirtualTime> times;
+  for (const auto& [name, kinds] : allowances_.admitted) {
+    VirtualTime first = now();
+    for (const auto& [kind, at] : fault_times_()) {
+      if (kinds.empty() || kinds.contains(kind)) first = std::min(first, at);
+    }
+    times.insert(first);
+  }
+  return times;
 }
 
 std::string Findings::known_as(const Finding& finding) const {
   for (const std::string& text : allowances_.known) {
-    if (has_text(finding.oracle, clause_of(finding), text)) return text;
+    if (is_known_as(finding, text)) return text;
   }
   return {};
 }
@@ -79,8 +69,15 @@ bool Findings::is_decided() const {
 }
 
 void Findings::report(const Finding& finding) {
-  if (is_admitted(finding)) return remark_once(fmt::format("the file admits '{}'", finding.rule));
-  if (!failure_ || (!is_decided() && known_as(finding).empty())) fail_with(finding);
+  if (const std::string name = admitted_as(finding); !name.empty())
+    return remark_once(fmt::format("the file admits '{}'", name));
+  const bool is_known = !known_as(finding).empty();
+  if (is_known && (finding.oracle == Oracle::kAssertion || finding.oracle == Oracle::kRule)) {
+    if (!outlived_) outlived_ = finding;
+    if (outlived_->calls.empty() && !outlived_->scene) outlived_->scene = Scene{now()};
+  } else if (!failure_ || (!is_known && !is_decided())) {
+    fail_with(finding);
+  }
 }
 
 void Findings::report_all(const std::vector<Finding>& findings) {
@@ -103,8 +100,14 @@ std::string Findings::message_of(const Finding& finding) const {
                     one.is_answered() ? answer_text(one.result.value_or("ok")) : outcome,
                     ms_text(one.invoke_time), ms_text(end_of(one).time_since_epoch().count()));
   }
-  if (is_about_answers(finding.oracle) && allowances_.admitted.contains(finding.rule))
-    message += ". The file admits this, but only after a fault that may cause it";
+  const auto is_listed = [&](const std::string& name) {
+    return allowances_.admitted.contains(name);
+  };
+  if (std::ranges::any_of(names_to_admit(finding), is_listed)) {
+    message += harms_late_write(finding, history_)
+                   ? ". The file admits this, but not for a write that was sent after healing"
+                   : ". The file admits this, but only after a fault that may cause it";
+  }
   if (message.ends_with('\n')) message.pop_back();
   return printable(message);
 }
@@ -119,7 +122,8 @@ void Findings::fail_with(const Finding& finding) {
         {static_cast<uint32_t>(one.client), one.invoke_time, one.return_time, one.request});
   }
   violation.known_as = known_as(finding);
-  violation.offered_text = fingerprint(violation);
+  violation.aliases = aliases_of(finding);
+  if (!class_hidden_by(fingerprint(violation))) violation.offered_text = fingerprint(violation);
   oracles_.replace_violation(std::move(violation));
 }
 
@@ -132,8 +136,11 @@ void Findings::call_vacuous(const std::string& why) {
 }
 
 void Findings::conclude(RunResult& result) {
+  if (!failure_ && outlived_ && doubt_.empty()) fail_with(*outlived_);
   if (failure_) {
     result.cycle = failure_->cycle;
+    if (!doubt_.empty() && !is_decided())
+      remark("beside a known failure, a part of the history is undecided");
   } else if (!doubt_.empty()) {
     result.set_verdict(RunResult::Verdict::kUndecided, doubt_);
   } else if (!vacuity_.empty()) {

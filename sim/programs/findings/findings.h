@@ -34,7 +34,8 @@ class Findings {
            std::function<FaultTimes()> fault_times)
       : allowances_(allowances), history_(history), fault_times_(std::move(fault_times)) {}
 
-  // A finding that the cluster file admits is a remark. Any other ends the run.
+  // A finding that the cluster file admits is a remark. A known assertion or rule of the user's
+  // waits for the end of the run. Any other ends it.
   void report(const Finding& finding);
   void report_all(const std::vector<Finding>& findings);
   // What the user should know, although it changes no verdict.
@@ -51,7 +52,9 @@ class Findings {
   // Call this after the last report.
   void conclude(RunResult& result);
 
-  bool is_admitted(const Finding& finding) const;
+  bool is_admitted(const Finding& finding) const { return !admitted_as(finding).empty(); }
+  // For each admission, from when on it holds.
+  std::set<VirtualTime> admission_times() const;
   // Returns true if no further finding can change the verdict.
   bool is_decided() const;
   // The finding that is the violation.
@@ -66,6 +69,7 @@ class Findings {
   bool follows_fault(VirtualTime at, const std::set<FaultKind>& kinds = {}) const;
 
  private:
+  std::string admitted_as(const Finding& finding) const;
   std::string known_as(const Finding& finding) const;
   std::string message_of(const Finding& finding) const;
   void fail_with(const Finding& finding);
@@ -75,6 +79,7 @@ class Findings {
   const std::function<FaultTimes()> fault_times_;
   Oracles oracles_;
   std::optional<Finding> failure_;
+  std::optional<Finding> outlived_;  // the first known one that has not ended the run
   std::map<std::string, uint64_t> remarks_;
   std::string doubt_;
   std::string vacuity_;

@@ -9,7 +9,6 @@
 #include "core/draw.h"
 #include "core/text.h"
 #include "core/user_text.h"
-#include "sim/plan/failure_id.h"
 #include "sim/plan/streams.h"
 #include "sim/programs/machines/assertions.h"
 #include "sim/world/fault_runner.h"
@@ -69,11 +68,7 @@ MachineOptions Program::options(SimDisk* disk) {
     }
     if (setup_listener_) setup_listener_();
   };
-  chosen.on_crash = [this](const Crash& crash) {
-    programs_.say(number_, "its process " + text_of(crash));
-    if (!crash_listener_ || !crash_listener_(crash))
-      programs_.findings.remark("the process " + text_of(crash));
-  };
+  chosen.on_text = [this](const TextUse& use) { on_text(use); };
   if (number_ < programs_.node_count()) {
     chosen.on_step = [this](StepType type, std::string_view text) {
       return step_listener_(type, text);
@@ -97,17 +92,49 @@ void Program::on_line(int descriptor, std::string_view line) {
     if (programs_.reads_half_lines) return;  // that is no answer
   }
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
-  read_panic(line);
-  log_.add(programs_.now(), without_colours(line));
+  console_log_.add(programs_.now(), without_colours(line));
   coloured_log_.add(programs_.now(), line);
+  add_to_log(line, /*is_in_file=*/false);
+}
+
+void Program::on_text(const TextUse& use) {
+  if (use.kind == TextUse::Kind::kPrint) return endings_.add(use.pid, programs_.now(), use.bytes);
+  if (!file_listener_) return;
+  for (const LogFiles::Line& line : log_files_.take(use)) {
+    if (!use.is_printed && line.text != last_line_.first)
+      endings_.add(use.pid, programs_.now(), line.text + "\n");
+    on_file_line(line);
+  }
+}
+
+void Program::on_file_line(const LogFiles::Line& line) {
+  if (trimmed(line.text).empty()) return;
+  if (last_line_ != std::pair(line.text, false)) file_listener_(line);
+  add_to_log(line.text, /*is_in_file=*/true);
+}
+
+void Program::flush_lines() {
+  machine_.flush_lines();
+  for (const LogFiles::Line& line : log_files_.flush()) on_file_line(line);
+}
+
+// Many loggers write each line to a file and to the console.
+void Program::add_to_log(std::string_view line, bool is_in_file) {
+  if (last_line_.first == line && last_line_.second != is_in_file) return;
+  last_line_ = {std::string(line), is_in_file};
+  log_.add(programs_.now(), without_colours(line));
   if (programs_.narrator == nullptr) return;
   programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
 }
 
 bool Program::start(const ProgramStart& command) {
-  if (machine_.exit()) log_ = coloured_log_ = {};
-  log_.note_restart();
-  coloured_log_.note_restart();
+  for (ProgramLog* one : {&log_, &console_log_, &coloured_log_}) {
+    if (machine_.exit()) *one = {};
+    one->note_restart();
+  }
+  endings_ = {};
+  last_crash_.reset();
+  last_line_ = {};
   const std::string error = machine_.start(command);
   if (!error.empty()) programs_.findings.give_up("a program cannot be loaded: " + error);
   return error.empty();
@@ -125,31 +152,6 @@ Time Program::run(Time now) {
 std::string Program::exit_text() const {
   const std::optional<ProgramExit> exit = machine_.exit();
   return exit ? exit_text_of(*exit) : "cannot go on in the simulator";
-}
-
-std::string exit_text_of(const ProgramExit& exit) {
-  if (exit.is_out_of_memory) return "is killed for lack of memory";
-  return exit.signal != 0 ? fmt::format("dies of the signal {}", exit.signal)
-                          : fmt::format("exits with the code {}", exit.code);
-}
-
-std::string text_of(const Crash& crash) {
-  return printable(crash.program) + " " + exit_text_of({.signal = crash.signal});
-}
-
-// An orderly shutdown takes time after its cause, but a signal does not.
-VirtualTime Program::end_began_at() const {
-  const bool is_sudden = machine_.exit() && machine_.exit()->signal != 0;
-  return programs_.now() - ms(is_sudden ? 100 : 3000);
-}
-
-std::string Program::symptom() const {
-  if (machine_.exit() && machine_.exit()->is_out_of_memory) return exit_text();
-  const std::string error = log_.symptom(end_began_at());
-  // Stored scenarios and capsules expect this part first, even if colours have hidden the error.
-  std::string first = coloured_log_.symptom(end_began_at());
-  if (first.empty()) first = exit_text();
-  return error.empty() || error == first ? first : with_symptom(first, error);
 }
 
 }  // namespace tally::sim

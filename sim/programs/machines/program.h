@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "sim/process/machine.h"
+#include "sim/programs/machines/endings.h"
+#include "sim/programs/machines/log_files.h"
 #include "sim/programs/machines/programs.h"
 #include "sim/programs/machines/recorder.h"
 #include "sim/replay/program_log.h"
@@ -40,18 +42,35 @@ class Program {
   // See ProgramLog.
   std::string last_words() const { return log_.last_words(end_began_at()); }
   std::string last_complaint() const { return log_.last_complaint(end_began_at()); }
-  // What tells this exit from others, in words that other runs share.
-  std::string symptom() const;
-  // Reports a finding at the first crash since `since`, or else at `at`.
-  void blame(Finding finding, VirtualTime at, VirtualTime since = VirtualTime::max()) const;
+  // What tells this exit from others, in words that other runs share: by the first error, as fits a
+  // server, and by the last words, as fits a client.
+  std::string symptom() const { return symptom_since(end_began_at(), exit_text()); }
+  std::string parting_symptom() const;
+  // The first error of a burst that lasts until `since`. Stored files know it with `otherwise`
+  // before it if it is in a log file, or has colours.
+  std::string symptom_since(VirtualTime since, const std::string& otherwise) const;
+  // Returns true if that error comes before the last words of `end`.
+  bool has_earlier_error(const Ending& end) const {
+    return console_log_.has_first_error_before(end.began_at, end_began_at());
+  }
+  // Of the process with which the program has ended. REQUIRES: it has.
+  const Ending& last_ending() const { return last_ending_; }
+  bool is_log_file(const std::string& path) const { return log_files_.is_log(path); }
+  // Reads the lines that have no end yet.
+  void flush_lines();
   void write_core(int tid, int signal) const;
+  const ProgramLog& console_log() const { return console_log_; }
   const ProgramLog& log() const { return log_; }
   const Recorder& recorder() const { return recorder_; }
   // `listener` is called when a process says through Antithesis's SDK that its set-up is complete.
   void on_setup_complete(std::function<void()> listener) { setup_listener_ = std::move(listener); }
   // `listener` returns true if it judges the crash. All others get a remark.
-  void on_crash(std::function<bool(const Crash&)> listener) {
+  void on_crash(std::function<bool(const Ending&)> listener) {
     crash_listener_ = std::move(listener);
+  }
+  // Only a program with such a listener has log files.
+  void on_log_file(std::function<void(const LogFiles::Line&)> listener) {
+    file_listener_ = std::move(listener);
   }
   // See MachineOptions::on_step. Only nodes take steps.
   void on_step(std::function<bool(StepType, std::string_view)> listener) {
@@ -65,7 +84,9 @@ class Program {
  private:
   MachineOptions options(SimDisk* disk);
   void on_line(int descriptor, std::string_view line);
-  void read_panic(std::string_view line);
+  void on_text(const TextUse& use);
+  void on_file_line(const LogFiles::Line& line);
+  void add_to_log(std::string_view line, bool is_in_file);
   void on_death(const Death& death);
   VirtualTime end_began_at() const;
 
@@ -74,22 +95,21 @@ class Program {
   const Launch& launch_;
   const LineReader reader_;
   std::function<void()> setup_listener_;
-  std::function<bool(const Crash&)> crash_listener_;
+  std::function<bool(const Ending&)> crash_listener_;
+  std::function<void(const LogFiles::Line&)> file_listener_;
   std::function<bool(StepType, std::string_view)> step_listener_;
   decltype(MachineOptions::on_delay) delay_listener_;
-  std::vector<Scene> crashes_;
-  std::string panic_;  // the last one that Go has printed
-  VirtualTime panicked_at_ = VirtualTime::min();
+  Endings endings_;
+  Ending last_ending_;
+  std::optional<Ending> last_crash_;
+  LogFiles log_files_;
+  std::pair<std::string, bool> last_line_;  // and whether it was in a file
   ProgramLog log_;
+  ProgramLog console_log_;   // without log files
   ProgramLog coloured_log_;  // the same lines with their colour codes
   Recorder recorder_{programs_, number_};
   Machine machine_;
 };
-
-// Such as "exits with the code 1".
-std::string exit_text_of(const ProgramExit& exit);
-// Such as "sh dies of the signal 11".
-std::string text_of(const Crash& crash);
 
 // Returns the seed of a machine in a run with this seed.
 uint64_t machine_seed(uint64_t seed, uint32_t number);

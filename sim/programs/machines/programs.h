@@ -34,12 +34,13 @@ struct Programs {
   Narrator* narrator = nullptr;  // null if the run is not traced
   std::vector<Program*> all = {};
   VirtualTime test_begin{};  // when the cluster was ready
+  Duration plan_delay{0};    // so long, the plan has waited for the clients
   SdkState sdk = {};
   bool reads_half_lines = false;  // which the end of the run has cut short
   std::vector<CoreFile> cores = {};
 
   VirtualTime now() const { return env.queue.now(); }
-  int64_t plan_ms() const { return (now() - test_begin) / ms(1); }
+  int64_t plan_ms() const { return (now() - test_begin - plan_delay) / ms(1); }
   bool takes_stacks() const { return spec.takes_stacks || spec.explain; }
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // `number` is that of the machine.

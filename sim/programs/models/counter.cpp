@@ -65,8 +65,11 @@ class CounterModel final : public Model {
     return reply.type == '_' ? "0" : reply.text;
   }
 
-  Checked check(const CallHistory& history) const override {
-    return check_order(operations_of(history));
+  Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
+    const History counters = operations_of(history);
+    CheckResult result = check_history(counters, CheckOptions{});
+    result.reason = spell_out_operations(result.reason, counters, result.culprits);
+    return name_disorder(result, counters, history);
   }
 };
 

@@ -133,7 +133,7 @@ class EventualModel final : public Model {
     return {[&] { return std::make_unique<UntilAgreement>(*this, *data_, healed); }};
   }
 
-  Checked check(const CallHistory& history) const override {
+  Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
     return {judge_old_reads(*data_, history)};
   }
 

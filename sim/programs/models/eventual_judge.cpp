@@ -10,6 +10,7 @@
 #include <string>
 
 #include "core/user_text.h"
+#include "sim/programs/findings/instances.h"
 #include "sim/programs/models/log_judge.h"
 
 namespace tally::sim {
@@ -33,13 +34,21 @@ std::map<std::string, EventualWrites> writes_by_key(const Replicated& model,
   return writes;
 }
 
-Finding inconsistency(const char* clause, std::string message, std::vector<size_t> calls) {
-  return {Oracle::kEventualConsistency, clause, std::move(message), std::move(calls), {},
-          Finding::Quotes::kWithNodes};
+Finding inconsistency(const char* rule, std::string message, std::vector<size_t> calls,
+                      std::optional<size_t> write, Harm anomaly = Harm::kOther) {
+  return {.oracle = Oracle::kEventualConsistency,
+          .rule = rule,
+          .message = std::move(message),
+          .calls = std::move(calls),
+          .quotes = Finding::Quotes::kWithNodes,
+          .anomaly = anomaly,
+          .write = write};
 }
 
-Finding lost_write(std::string message, std::vector<size_t> calls) {
-  return inconsistency("an acknowledged write is lost", std::move(message), std::move(calls));
+Finding lost_write(std::string message, std::vector<size_t> calls, std::optional<size_t> write) {
+  if (write) calls.push_back(*write);
+  return inconsistency("an acknowledged write is lost", std::move(message), std::move(calls), write,
+                       Harm::kLostWrite);
 }
 
 __int128 amount_in(const std::string& text) { return whole_number_in(text).value_or(0); }
@@ -58,15 +67,21 @@ std::set<std::string> values_in(const Replicated& model, const std::string& answ
   return values;
 }
 
-std::optional<Finding> unwritten_in(const Replicated& model, const CallHistory& all,
-                                    const EventualWrites& writes, size_t read_index) {
+void find_unwritten(const Replicated& model, const CallHistory& all, const EventualWrites& writes,
+                    size_t read_index, Instances& found) {
   const ClientCall& read = all[read_index];
-  const auto finding = [&](std::string message, const std::string& shown) {
+  const auto find = [&](std::string message, const std::string& shown,
+                        Harm anomaly = Harm::kNeverWritten) {
     std::vector<size_t> involved = {read_index};
     for (const auto& [index, value] : writes) {
       if (value == shown) involved.push_back(index);
     }
-    return inconsistency("a read shows what nobody has written", std::move(message), involved);
+    Finding finding = inconsistency("a read shows what nobody has written", std::move(message),
+                                    involved, {}, anomaly);
+    finding.symptom = name_of(anomaly);
+    finding.shown_by = read_index;
+    if (involved.size() > 1) finding.write = involved[1];
+    found.add(std::move(finding));
   };
   std::set<std::string> written;
   __int128 least = 0;
@@ -77,21 +92,38 @@ std::optional<Finding> unwritten_in(const Replicated& model, const CallHistory& 
     (amount_in(value) < 0 ? least : most) += amount_in(value);
   }
   if (model.shape == Shape::kCounter) {
-    if (amount_in(read.answer()) >= least && amount_in(read.answer()) <= most) return std::nullopt;
-    return finding(fmt::format("the adds so far give between {} and {}", least, most), {});
+    if (amount_in(read.answer()) >= least && amount_in(read.answer()) <= most) return;
+    return find(fmt::format("the adds so far give between {} and {}", least, most), {});
   }
   for (const std::string& value : values_in(model, read.answer())) {
-    if (!written.contains(value)) return finding(excerpt(value) + " was not written before", value);
+    if (!written.contains(value)) find(excerpt(value) + " was not written before", value);
   }
   std::vector<std::string> words = words_in(read.answer());
   std::ranges::sort(words);
-  const auto twice = std::ranges::adjacent_find(words);
-  if (model.shape != Shape::kSet || twice == words.end()) return std::nullopt;
-  return finding(excerpt(*twice) + " is in the set twice", *twice);
+  for (size_t i = 1; i < words.size() && model.shape == Shape::kSet; ++i) {
+    if (words[i] == words[i - 1])
+      find(excerpt(words[i]) + " is in the set twice", words[i], Harm::kAppliedTwice);
+  }
+}
+
+// Returns a write after healing that has not changed what the node of `read` answers.
+std::optional<size_t> missed_late_write(const Replicated& model, const CallHistory& all,
+                                        size_t read) {
+  std::string before = model.shape == Shape::kCounter ? "0" : model.first_value;
+  for (size_t index = 0; index < read; ++index) {
+    const ClientCall& call = all[index];
+    if (!call.follows_healing || !call.is_answered() || call.key != all[read].key) continue;
+    if (call.function != model.reader) {
+      const bool is_idle = call.arguments[0] == (model.shape == Shape::kCounter ? "0" : before);
+      return !is_idle && before == all[read].answer() ? std::optional(index) : std::nullopt;
+    }
+    if (call.node == all[read].node) before = call.answer();
+  }
+  return std::nullopt;
 }
 
 // The value is the sum of all acknowledged adds, and of any of those that may have happened.
-Checked judge_sum(const CallHistory& all, const EventualWrites& writes,
+Checked judge_sum(const Replicated& model, const CallHistory& all, const EventualWrites& writes,
                   const std::vector<size_t>& reads) {
   constexpr size_t kSumCountMax = 100'000;
   __int128 sure = 0;
@@ -121,24 +153,23 @@ Checked judge_sum(const CallHistory& all, const EventualWrites& writes,
   return {
       {lost_write(fmt::format("the nodes agree on {}, but the acknowledged adds give {}{}", answer,
                               sure, more.size() > 1 ? ", and no others explain the rest" : ""),
-                  {reads.back()})}};
+                  {reads.back()}, missed_late_write(model, all, reads.back()))}};
 }
 
-std::optional<Finding> judge_members(const CallHistory& all, const EventualWrites& writes,
-                                     const std::set<std::string>& shown, size_t read) {
+void judge_members(const CallHistory& all, const EventualWrites& writes,
+                   const std::set<std::string>& shown, size_t read, Instances& found) {
   for (const auto& [index, value] : writes) {
-    if (!all[index].is_answered_before(all[read]) || shown.contains(value)) continue;
-    return lost_write("all nodes lack " + excerpt(value), {index, read});
+    if (all[index].is_answered_before(all[read]) && !shown.contains(value))
+      found.add(lost_write("all nodes lack " + excerpt(value), {read}, index));
   }
-  return std::nullopt;
 }
 
 // Of writes at different nodes, any may win. But a write replaces the first value, and all that its
 // own node has acknowledged before.
-std::optional<Finding> judge_winner(const CallHistory& all, const EventualWrites& writes,
-                                    const std::set<std::string>& shown, size_t read) {
+void judge_winner(const CallHistory& all, const EventualWrites& writes,
+                  const std::set<std::string>& shown, size_t read, Instances& found) {
   const auto successor_of = [&](const ClientCall* earlier) {
-    return std::ranges::find_if(writes, [&](const EventualWrite& write) {
+    return std::find_if(writes.rbegin(), writes.rend(), [&](const EventualWrite& write) {
       const ClientCall& later = all[write.index];
       return later.is_answered_before(all[read]) &&
              (earlier == nullptr ||
@@ -146,18 +177,40 @@ std::optional<Finding> judge_winner(const CallHistory& all, const EventualWrites
     });
   };
   std::vector<size_t> involved = {read};
-  auto successor = shown.empty() ? successor_of(nullptr) : writes.end();
+  auto successor = shown.empty() ? successor_of(nullptr) : writes.rend();
   for (const auto& [index, value] : writes) {
     if (value != all[read].answer() || all[index].status == Call::Status::kFailed) continue;
     successor = successor_of(&all[index]);
     involved = {index, read};
-    if (successor == writes.end()) break;
+    if (successor == writes.rend()) break;
   }
-  if (successor == writes.end()) return std::nullopt;
-  involved.push_back(successor->index);
-  return lost_write(fmt::format("the nodes agree on {}, which {} has replaced",
-                                excerpt(all[read].answer()), excerpt(successor->value)),
-                    involved);
+  if (successor == writes.rend()) return;
+  found.add(lost_write(fmt::format("the nodes agree on {}, which {} has replaced",
+                                   excerpt(all[read].answer()), excerpt(successor->value)),
+                       involved, successor->index));
+}
+
+// REQUIRES: the answers of the two reads differ.
+void find_differences(const Replicated& model, const CallHistory& all, const EventualWrites& writes,
+                      size_t first, size_t other, Instances& found) {
+  const auto find = [&](const std::string& more, std::optional<size_t> write) {
+    std::vector<size_t> involved = {first, other};
+    if (write) involved.push_back(*write);
+    found.add(inconsistency("the healed nodes do not agree",
+                            fmt::format("n{} and n{} differ{}", all[first].node.value_or(0) + 1,
+                                        all[other].node.value_or(0) + 1, more),
+                            involved, write));
+  };
+  if (model.shape == Shape::kCounter || model.shape == Shape::kValue)
+    return find(
+        "", std::max(missed_late_write(model, all, first), missed_late_write(model, all, other)));
+  const std::set<std::string> here = values_in(model, all[first].answer());
+  const std::set<std::string> there = values_in(model, all[other].answer());
+  for (const auto& [index, value] : writes) {
+    if (here.contains(value) != there.contains(value))
+      find(", and only one has " + excerpt(value), index);
+  }
+  if (found.all().empty()) find("", std::nullopt);
 }
 
 }  // namespace
@@ -165,12 +218,13 @@ std::optional<Finding> judge_winner(const CallHistory& all, const EventualWrites
 std::vector<Finding> judge_old_reads(const Replicated& model, const CallHistory& all) {
   if (model.shape == Shape::kLog) return judge_log(all, /*allows_old_reads=*/true);
   std::map<std::string, EventualWrites> writes = writes_by_key(model, all);
+  Instances found(all);
   for (size_t index = 0; index < all.size(); ++index) {
     const Call& call = all[index];
     if (call.function != model.reader || !all[index].is_answered()) continue;
-    if (auto finding = unwritten_in(model, all, writes[call.key], index)) return {*finding};
+    find_unwritten(model, all, writes[call.key], index, found);
   }
-  return {};
+  return found.all();
 }
 
 Checked judge_agreement(const Replicated& model, const CallHistory& all,
@@ -183,34 +237,23 @@ Checked judge_agreement(const Replicated& model, const CallHistory& all,
   const size_t first = reads.front();
   const bool has_members = model.shape == Shape::kSet || model.shape == Shape::kLog;
   const EventualWrites writes = writes_by_key(model, all)[all[first].key];
-  Checked agreement;
+  Instances found(all);
   for (const size_t other : reads) {
-    if (state_in(other) == state_in(first)) continue;
-    std::string message = fmt::format("n{} and n{} differ", all[first].node.value_or(0) + 1,
-                                      all[other].node.value_or(0) + 1);
-    std::vector<size_t> involved;
-    if (has_members) {
-      std::vector<std::string> values;
-      std::ranges::set_symmetric_difference(values_in(model, all[first].answer()),
-                                            values_in(model, all[other].answer()),
-                                            std::back_inserter(values));
-      if (!values.empty()) message += ", and only one has " + excerpt(values[0]);
-      for (const auto& [index, value] : writes) {
-        if (!values.empty() && value == values[0]) involved.push_back(index);
-      }
-    }
-    involved.insert(involved.end(), {first, other});
-    agreement.findings = {inconsistency("the healed nodes do not agree", message, involved)};
-    if (!has_members) return agreement;
-    break;
+    if (state_in(other) != state_in(first))
+      find_differences(model, all, writes, first, other, found);
   }
-  if (model.shape == Shape::kCounter) return judge_sum(all, writes, reads);
+  if (!has_members && !found.all().empty()) return {found.all()};
+  if (model.shape == Shape::kCounter) return judge_sum(model, all, writes, reads);
   std::set<std::string> shown;
   for (const size_t read : reads) shown.merge(values_in(model, all[read].answer()));
-  if (auto lost = (has_members ? judge_members : judge_winner)(all, writes, shown, first)) {
-    agreement.findings.push_back(*lost);
-  }
-  return agreement;
+  (has_members ? judge_members : judge_winner)(all, writes, shown, first, found);
+  std::vector<Finding> findings = found.all();
+  // Where values are lost anyway, the last write must at least change something.
+  if (const auto late = missed_late_write(model, all, first);
+      late && !has_members && !findings.empty())
+    findings.push_back(
+        lost_write("the nodes still agree on " + excerpt(all[first].answer()), {first}, late));
+  return {findings};
 }
 
 }  // namespace tally::sim

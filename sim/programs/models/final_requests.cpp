@@ -10,10 +10,10 @@ namespace {
 
 class FinalReads final : public FinalRequests {
  public:
-  FinalReads(const Model& model, const Healed& healed)
+  FinalReads(const Model& model, const Healed& healed, bool is_first)
       : model_(model), healed_(healed), waiting_(model.final_reads(healed.history)) {
     for (const RequestTemplate& request : model.options().requests) {
-      if (!request.is_sent_at_end) continue;
+      if (!is_first || !request.is_sent_at_end) continue;
       std::set<std::string> lines;
       for (int64_t key = 0; key < healed.key_count; ++key)
         lines.insert(final_request_from(request.text, "k" + std::to_string(key)).text);
@@ -25,15 +25,24 @@ class FinalReads final : public FinalRequests {
     if (last) {
       const ClientCall& ended = healed_.history[*last];
       if (!ended.is_answered()) return Next{waiting_.front(), healed_.election_timeout / 4};
+      if (model_.lags(healed_.history)) {
+        const VirtualTime now = healed_.findings.now();
+        lags_since_ = lags_since_.value_or(now);
+        const Duration left = *lags_since_ + healed_.recovers_within - now;
+        const Duration pause = std::min(left, now - *lags_since_ + healed_.election_timeout / 8);
+        if (left > Duration(0)) return Next{waiting_.front(), pause, {}, /*restarts_time=*/true};
+      }
       if (!model_.has_more_to_read(ended)) waiting_.pop_front();
     }
-    return waiting_.empty() ? std::nullopt : std::optional(Next{waiting_.front(), kLeastPause});
+    if (waiting_.empty()) return std::nullopt;
+    return Next{waiting_.front(), kLeastPause, {}, /*restarts_time=*/!last || lags_since_};
   }
 
  private:
   const Model& model_;
   const Healed& healed_;
   std::deque<ClientOperation> waiting_;
+  std::optional<VirtualTime> lags_since_;
 };
 
 class FinalCommand final : public FinalRequests {
@@ -87,7 +96,11 @@ std::unique_ptr<FinalRequests> in_turn(FinalParts parts, Duration first_pause) {
 }
 
 std::unique_ptr<FinalRequests> make_final_reads(const Model& model, const Healed& healed) {
-  return std::make_unique<FinalReads>(model, healed);
+  return std::make_unique<FinalReads>(model, healed, /*is_first=*/true);
+}
+
+std::unique_ptr<FinalRequests> make_read_back(const Model& model, const Healed& healed) {
+  return std::make_unique<FinalReads>(model, healed, /*is_first=*/false);
 }
 
 std::unique_ptr<FinalRequests> make_final_command(const Healed& healed, std::string function) {

@@ -73,10 +73,12 @@ class CatchingUp final : public FinalRequests {
         if (event.revision < position() || event.revision >= lacking) continue;
         lacking = event.revision;
         finding.calls = {index};
+        finding.write = all[index].is_read ? std::nullopt : std::optional(index);
       }
     }
     finding.calls.insert(finding.calls.end(),
                          {all.back().watch.value_or(all.size() - 2), all.size() - 1});
+    finding.shown_by = all.size() - 1;
     return finding;
   }
 

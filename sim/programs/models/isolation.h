@@ -6,8 +6,11 @@
 
 namespace tally::sim {
 
-// `calls` has the same transactions, in the same order.
-Checked check_transactions(const TransactionHistory& history, const CallHistory& calls,
-                           const ModelOptions& options);
+// `calls` has the same transactions, in the same order, with the times of the run.
+Checked check_transactions(TransactionHistory history, const CallHistory& calls,
+                           const ModelOptions& options, const Circumstances& circumstances);
+
+// See Model::count_checks().
+void count_transaction(const Transaction& transaction, AttemptsByName& checks);
 
 }  // namespace tally::sim

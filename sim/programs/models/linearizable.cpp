@@ -103,7 +103,7 @@ class LinearizableModel final : public Model {
     return read.function == "dequeue" && read.answer() != "nil";
   }
 
-  Checked check(const CallHistory& history) const override {
+  Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
     CallHistory sorted = history;
     for (ClientCall& call : sorted) {
       if (!is(set_model()) || !call.result) continue;
@@ -111,7 +111,19 @@ class LinearizableModel final : public Model {
       std::ranges::sort(words);
       call.result = fmt::to_string(fmt::join(words, " "));
     }
-    return check_order(sorted, *row().sequential);
+    Checked checked = name_disorder(check_order_of(sorted, *row().sequential), sorted,
+                                    *row().sequential, history);
+    checked.vacuity = lack_of_answers_in(history);
+    return checked;
+  }
+
+  // An answer that finds nothing to do is no sign of trouble, and no proof of work.
+  void count_checks(const ClientCall& call, AttemptsByName& checks) const override {
+    Model::count_checks(call, checks);
+    if ((answers_truth(call) || call.function == "dequeue") && call.result != "false" &&
+        call.result != "nil")
+      count_check(checks[fmt::format("requests '{}' that succeed", call.function)],
+                  call.is_answered());
   }
 
  private:

@@ -100,22 +100,6 @@ TransactionHistory transactions_of(const CallHistory& calls) {
   return history;
 }
 
-bool lacks_an_append(const CallHistory& history) {
-  std::map<std::string, std::map<std::string, const ClientCall*>> appends;  // by key and item
-  for (const ClientCall& call : history) {
-    if (!call.is_answered()) continue;
-    const bool is_last = call.follows_healing;
-    for (const ListStep& step : is_last ? list_steps_of(call) : list_steps_in(call.request)) {
-      if (step.item) appends[step.key][*step.item] = &call;
-      if (step.item || !is_last) continue;
-      for (const auto& [item, by] : appends[step.key]) {
-        if (by->is_answered_before(call) && std::ranges::count(step.list, item) == 0) return true;
-      }
-    }
-  }
-  return false;
-}
-
 class ListAppendModel final : public Model {
  public:
   explicit ListAppendModel(const ModelOptions& chosen)
@@ -203,12 +187,27 @@ class ListAppendModel final : public Model {
     return reads;
   }
 
-  Checked check(const CallHistory& history) const override {
-    Checked checked = check_transactions(transactions_of(history), history, options());
-    if (checked.findings.empty() && lacks_an_append(history))
-      checked.remark =
-          "the last reads lack an acknowledged append, which only strict-serializable forbids";
-    return checked;
+  bool lags(const CallHistory& history) const override {
+    const ListStep read = list_steps_of(history.back()).front();
+    if (options().isolation == Isolation::kStrictSerializable ||
+        history.back().request != "txn read " + read.key)
+      return false;
+    const std::set<std::string> shown(read.list.begin(), read.list.end());
+    const auto is_ahead = [&](const ListStep& step) {
+      return step.key == read.key &&
+             (step.item ? !shown.contains(*step.item) : step.list.size() > read.list.size());
+    };
+    return std::ranges::any_of(history, [&](const ClientCall& call) {
+      return call.is_answered() && call.request.find(read.key) != std::string::npos &&
+             std::ranges::any_of(list_steps_of(call), is_ahead);
+    });
+  }
+
+  Checked check(const CallHistory& history, const Circumstances& circumstances) const override {
+    return check_transactions(transactions_of(history), history, options(), circumstances);
+  }
+  void count_checks(const ClientCall& call, AttemptsByName& checks) const override {
+    count_transaction(transactions_of({call}).all[0], checks);
   }
 };
 

@@ -44,7 +44,7 @@ class LogModel final : public Model {
     return words;
   }
 
-  Checked check(const CallHistory& history) const override {
+  Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
     return {judge_log(history, /*allows_old_reads=*/false)};
   }
 };

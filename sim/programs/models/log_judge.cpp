@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "sim/programs/findings/instances.h"
 #include "sim/programs/models/model.h"
 #include "sim/programs/models/watches.h"
 
@@ -16,7 +17,7 @@ namespace {
 // earlier ones have shown.
 class LogJudge {
  public:
-  LogJudge(const CallHistory& all, bool allows_old_reads, std::vector<Finding>& findings)
+  LogJudge(const CallHistory& all, bool allows_old_reads, Instances& findings)
       : all_(all), allows_old_reads_(allows_old_reads), findings_(findings) {}
 
   // Call this for all calls first.
@@ -29,6 +30,7 @@ class LogJudge {
   }
 
   void judge(size_t index) {
+    judged_ = index;
     const Call& call = all_[index];
     if (call.function == "append") {
       return see({whole_number_in(all_[index].answer()).value_or(0), call.arguments[0]}, index);
@@ -36,6 +38,7 @@ class LogJudge {
     const std::vector<LogItem>& items = reads_[index];
     if (!allows_old_reads_) check_for_missing(items, index);
     for (const LogItem& item : items) see(item, index);
+    if (!items.empty()) reads_by_end_.emplace(items.back().position, index);
     const auto wrong = std::ranges::adjacent_find(items, std::greater_equal(), &LogItem::position);
     if (wrong != items.end()) {
       find("a read is out of order",
@@ -53,9 +56,17 @@ class LogJudge {
     return fmt::format("{}={}", item.position, item.value);
   }
 
-  void find(std::string_view clause, const std::string& message, std::vector<size_t> calls) {
-    if (std::ranges::count(findings_, clause, &Finding::rule) > 0) return;
-    findings_.push_back({Oracle::kLog, std::string(clause), message, std::move(calls)});
+  void find(const char* rule, const std::string& message, std::vector<size_t> calls,
+            std::optional<size_t> write = {}, Harm anomaly = Harm::kOther) {
+    findings_.add(
+        {.oracle = Oracle::kLog,
+         .rule = rule,
+         .message = message,
+         .calls = std::move(calls),
+         .quotes = allows_old_reads_ ? Finding::Quotes::kWithNodes : Finding::Quotes::kPlain,
+         .anomaly = anomaly,
+         .write = write,
+         .shown_by = judged_});
   }
 
   void see(const LogItem& item, size_t index) {
@@ -65,28 +76,51 @@ class LogJudge {
       std::vector<size_t> involved = appends_[item.value];
       involved.push_back(index);
       return find("a read shows what nobody has written",
-                  text_of(item) + " was not appended before", involved);
+                  text_of(item) + " was not appended before", involved, {}, Harm::kNeverWritten);
     }
     if (!known_.emplace(item.position, item.value).second) return;
     size_t place_count = 1;
     const auto both = [&](const LogItem& first) {
       return text_of(first) + " and " + text_of(item);
     };
-    for (const auto& [other, by] : sightings_) {
+    // An item at a lower position was known first, as it should be.
+    std::set<size_t> rivals = sightings_of_[item.value];
+    for (auto one = by_position_.lower_bound(item.position); one != by_position_.end(); ++one)
+      rivals.insert(one->second);
+    for (const size_t number : rivals) {
+      const auto& [other, by] = sightings_[number];
       if (other.position == item.position) {
         find("two items have one position", both(other),
-             {appends_[other.value][0], by, senders[0], index});
+             {appends_[other.value][0], by, senders[0], index}, appends_[other.value][0],
+             harm_to(other));
       } else if (other.value == item.value && ++place_count > senders.size()) {
-        find("an item has two positions", both(other), {senders[0], by, index});
+        find("an item has two positions", both(other), {senders[0], by, index}, senders[0],
+             is_repeated(item) ? Harm::kAppliedTwice : Harm::kOther);
       } else if (!allows_old_reads_ && other.value != item.value) {
         check_order({other, by}, {item, index});
-        check_order({item, index}, {other, by});
       }
     }
+    sightings_of_[item.value].insert(sightings_.size());
+    by_position_.emplace(item.position, sightings_.size());
     sightings_.push_back({item, index});
-    for (const auto& [read, items] : reads_) {
-      if (all_[read].return_time < all_[index].return_time) check_for_skip({item, index}, read);
+    for (auto one = reads_by_end_.lower_bound(item.position); one != reads_by_end_.end(); ++one) {
+      if (all_[one->second].return_time < all_[index].return_time)
+        check_for_skip({item, index}, one->second);
     }
+  }
+
+  // The position of a lost item is given anew.
+  Harm harm_to(const LogItem& item) const {
+    const auto last = last_read_of_.find(item.value);
+    const bool is_gone = reads_.lower_bound(judged_) != reads_.end() &&
+                         (last == last_read_of_.end() || last->second < judged_);
+    return is_gone ? Harm::kLostWrite : Harm::kOther;
+  }
+
+  // Otherwise, it may only have moved.
+  bool is_repeated(const LogItem& item) const {
+    return reads_.contains(judged_) &&
+           std::ranges::count(reads_.at(judged_), item.value, &LogItem::value) > 1;
   }
 
   void check_order(const Sighting& first, const Sighting& second) {
@@ -97,7 +131,8 @@ class LogJudge {
     find("the positions contradict real time",
          fmt::format("{} was appended after {} was known", text_of(second.item),
                      text_of(first.item)),
-         {appends_[first.item.value][0], first.by, senders[0], second.by});
+         {appends_[first.item.value][0], first.by, senders[0], second.by},
+         appends_[first.item.value][0], harm_to(first.item));
   }
 
   void check_for_missing(const std::vector<LogItem>& items, size_t read) {
@@ -113,10 +148,11 @@ class LogJudge {
       const auto last = last_read_of_.find(item.value);
       if (last == last_read_of_.end() || last->second < read) {
         find("an item is lost", text_of(item) + " is missing in a later read, and never comes back",
-             {appends_[item.value][0], by, read});
+             {appends_[item.value][0], by, read}, appends_[item.value][0], Harm::kLostWrite);
       } else {
         find("a read is stale", text_of(item) + " is missing in a later read, but comes back",
-             {appends_[item.value][0], by, read, last->second});
+             {appends_[item.value][0], by, read, last->second}, appends_[item.value][0],
+             Harm::kStaleRead);
       }
     }
   }
@@ -133,17 +169,21 @@ class LogJudge {
     }
     find("a read skips an item",
          fmt::format("it has {}, but not {}", text_of(items.back()), text_of(sighting.item)),
-         {appends_[sighting.item.value][0], sighting.by, read});
+         {appends_[sighting.item.value][0], sighting.by, read}, appends_[sighting.item.value][0]);
   }
 
   const CallHistory& all_;
   const bool allows_old_reads_;
-  std::vector<Finding>& findings_;
+  Instances& findings_;
   std::map<std::string, std::vector<size_t>> appends_;  // by their item
   std::map<size_t, std::vector<LogItem>> reads_;
   std::map<std::string, size_t> last_read_of_;
   std::set<std::pair<int64_t, std::string>> known_;
   std::vector<Sighting> sightings_;
+  std::map<std::string, std::set<size_t>> sightings_of_;  // these two have positions in sightings_
+  std::multimap<int64_t, size_t> by_position_;
+  std::multimap<int64_t, size_t> reads_by_end_;  // those so far, by their last positions
+  size_t judged_ = 0;
 };
 
 }  // namespace
@@ -160,7 +200,7 @@ std::optional<std::vector<LogItem>> log_items_in(const std::string& answer) {
 }
 
 std::vector<Finding> judge_log(const CallHistory& all, bool allows_old_reads) {
-  std::vector<Finding> findings;
+  Instances findings(all);
   std::map<std::string, LogJudge> judges;
   std::vector<size_t> answered;
   for (size_t index = 0; index < all.size(); ++index) {
@@ -170,7 +210,7 @@ std::vector<Finding> judge_log(const CallHistory& all, bool allows_old_reads) {
   }
   std::ranges::stable_sort(answered, {}, [&](size_t index) { return all[index].return_time; });
   for (const size_t index : answered) judges.at(all[index].key).judge(index);
-  return findings;
+  return findings.all();
 }
 
 }  // namespace tally::sim

@@ -18,7 +18,7 @@ struct LogItem {
 // Reads words of the form POSITION=VALUE. Returns nullopt if there is any other.
 std::optional<std::vector<LogItem>> log_items_in(const std::string& answer);
 
-// Returns the first breach of each rule, in the order in which the answers have shown them. With
+// Returns the breaches of each rule, in the order in which the answers have shown them. With
 // `allows_old_reads`, it does not matter what a read lacks, or when positions were given.
 // REQUIRES: all requests and answers have the forms of the model.
 std::vector<Finding> judge_log(const CallHistory& all, bool allows_old_reads);

@@ -136,12 +136,15 @@ std::deque<ClientOperation> Model::final_reads(const CallHistory& history) const
   return reads;
 }
 
+void Model::count_checks(const ClientCall& call, AttemptsByName& checks) const {
+  count_check(checks[kAcknowledgedWrites], call.is_answered() && !only_reads(call));
+}
+
 void report_checked(const Checked& checked, Findings& findings) {
   if (!checked.limit.empty()) return findings.give_up(checked.limit);
   findings.report_all(checked.findings);
   findings.doubt(checked.doubt);
   findings.call_vacuous(checked.vacuity);
-  if (!checked.remark.empty()) findings.remark(checked.remark);
 }
 
 ClientOperation read_operation(const std::string& line) {

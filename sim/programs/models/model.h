@@ -18,6 +18,7 @@
 #include "sim/programs/models/request_templates.h"
 #include "sim/programs/models/words.h"
 #include "sim/workload/resp_reply.h"
+#include "sim/world/work.h"
 
 namespace tally::sim {
 
@@ -61,7 +62,13 @@ struct Checked {
   std::string doubt = {};    // why there may be a further finding
   std::string vacuity = {};  // why it proves nothing
   std::string limit = {};    // why the model cannot take it
-  std::string remark = {};
+};
+
+// What a check may know beyond the history.
+struct Circumstances {
+  bool is_complete = false;  // the run has not ended before its last request
+  // A check that finds only one instance of each anomaly must also look before each of these times.
+  std::set<VirtualTime> admission_times = {};
 };
 
 // A call as an operation of Jepsen.
@@ -71,6 +78,8 @@ struct JepsenForm {
   Datum ended;
   bool has_missed = false;  // it has found nothing to do, which Jepsen calls a failure
 };
+
+inline constexpr const char* kAcknowledgedWrites = "acknowledged writes";  // a row of Work::checks
 
 using RedisCommand = std::vector<std::string>;
 
@@ -82,8 +91,8 @@ class Model {
     bool reads_at_own_node = false;    // so its final requests reach every node
     bool weighs_reads = false;         // its templates decide how many requests are reads
     bool spans_keys = false;           // a request can have several
-    bool has_isolation = false;
-    bool explains_stalls = false;  // a finding is the likely cause if the final requests fail
+    bool has_isolation = false;        // whose weak levels see a lost write only in the last reads
+    bool explains_stalls = false;      // a finding is the likely cause if the final requests fail
   };
 
   virtual ~Model() = default;
@@ -134,9 +143,13 @@ class Model {
   virtual std::deque<ClientOperation> final_reads(const CallHistory& history) const;
   // Returns true if this answered final read must be sent again.
   virtual bool has_more_to_read(const ClientCall& /*read*/) const { return false; }
+  // Returns true if the last call, such a read, lacks a write that may still arrive.
+  virtual bool lags(const CallHistory& /*history*/) const { return false; }
 
   // REQUIRES: all requests and answers have the forms of the model.
-  virtual Checked check(const CallHistory& history) const = 0;
+  virtual Checked check(const CallHistory& history, const Circumstances& circumstances) const = 0;
+  // Adds what a call gives check() to work on. See Work::checks.
+  virtual void count_checks(const ClientCall& call, AttemptsByName& checks) const;
 
  protected:
   Model(ModelOptions options, Traits traits)
@@ -158,6 +171,9 @@ class Model {
 std::unique_ptr<Model> make_model(const ModelOptions& options);
 
 void report_checked(const Checked& checked, Findings& findings);
+inline void count_check(Attempts& attempts, bool is_there) {
+  ++(is_there ? attempts.good : attempts.bad);
+}
 ClientOperation read_operation(const std::string& line);
 // Returns true if `answer` has only these letters, and those of numbers.
 bool could_be_written(const std::string& answer, const std::string& letters);

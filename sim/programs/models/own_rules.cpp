@@ -42,7 +42,11 @@ class OwnRulesModel final : public Model {
   std::deque<ClientOperation> final_reads(const CallHistory& /*history*/) const override {
     return {};
   }
-  Checked check(const CallHistory& /*history*/) const override { return {}; }
+  Checked check(const CallHistory& /*history*/,
+                const Circumstances& /*circumstances*/) const override {
+    return {};
+  }
+  void count_checks(const ClientCall& /*call*/, AttemptsByName& /*checks*/) const override {}
 };
 
 }  // namespace
@@ -52,7 +56,7 @@ std::unique_ptr<Model> make_own_rules(const ModelOptions& options) {
 }
 
 Finding failed_check(std::string message) {
-  return {Oracle::kClient, "the check program fails", std::move(message)};
+  return {Oracle::kClient, kCheckFails, std::move(message)};
 }
 
 std::optional<Finding> broken_rule_of(const Datum& object, const HistoryText& history) {
@@ -105,7 +109,7 @@ Checked read_check_output(const std::string& output, const HistoryText& history)
       }
     }
     if (findings.size() == earlier_count)
-      findings.push_back({Oracle::kRule, "the history is valid", details});
+      findings.push_back({Oracle::kRule, kValidHistory, details});
   }
   return {findings, doubt};
 }

@@ -52,8 +52,27 @@ CallHistory printed_calls(const JepsenHistory& read) {
   return calls;
 }
 
+AttemptsByName printed_checks(const Model& model, const JepsenHistory& read,
+                              const CallHistory& calls) {
+  AttemptsByName checks = {{kAcknowledgedWrites, {}}, {"answers that show a state", {}}};
+  for (size_t index = 0; index < calls.size(); ++index) {
+    const ClientCall& call = calls[index];
+    const Transaction* transaction =
+        read.transactions.all.empty() ? nullptr : &read.transactions.all[index];
+    const bool shows_state =
+        transaction != nullptr
+            ? !std::ranges::all_of(transaction->steps, &Transaction::Step::is_append)
+            : call.result && call.result != "ok";
+    checks["answers that show a state"].good += call.is_answered() && shows_state ? 1U : 0U;
+    if (call.follows_healing) continue;
+    transaction != nullptr ? count_transaction(*transaction, checks)
+                           : model.count_checks(call, checks);
+  }
+  return checks;
+}
+
 Checked invalid_history(const std::string& error) {
-  return {{{Oracle::kClient, "the clients print no valid history",
+  return {{{Oracle::kClient, kNoValidHistory,
             error + ". If the clients only fail or succeed, write model: \"none\""}}};
 }
 
@@ -64,8 +83,9 @@ void PrintedHistory::add(VirtualTime at, std::string_view line) {
   times_.push_back(at);
 }
 
-PrintedHistory::Reading PrintedHistory::check(const ModelOptions& options,
-                                              VirtualTime healed_at) const {
+PrintedHistory::Reading PrintedHistory::check(const Model& model, VirtualTime healed_at,
+                                              const Circumstances& circumstances) const {
+  const ModelOptions& options = model.options();
   const JepsenHistory read = printed_operations(text_, options.row->name);
   if (!read.ok()) return {{}, invalid_history(read.error)};
   CheckOptions limits;
@@ -82,16 +102,23 @@ PrintedHistory::Reading PrintedHistory::check(const ModelOptions& options,
     const auto [first, last] = read.source.lines.at(index);
     calls[index].invoke_time = time_of(first).time_since_epoch().count();
     calls[index].return_time = time_of(last).time_since_epoch().count();
-    calls[index].follows_healing = time_of(first) >= healed_at;
+    // A client that prints both lines at once may have held them back.
+    calls[index].follows_healing = time_of(first) >= healed_at && time_of(first) < time_of(last);
   }
 
   CheckResult& result = judged.result;
   std::ranges::replace(result.reason, '\n', ' ');
   result.reason = printable(result.reason);
   if (!judged.has_answers) return {calls, {.vacuity = result.reason}};
-  if (read.kind == ModelKind::kListAppend)
-    return {calls, check_transactions(read.transactions, calls, options)};
-  return {calls, checked_from(result)};
+  Reading reading{calls, {}, printed_checks(model, read, calls)};
+  if (read.kind == ModelKind::kListAppend) {
+    reading.checked = check_transactions(read.transactions, calls, options, circumstances);
+  } else if (read.model != nullptr) {
+    reading.checked = name_disorder(result, printed_calls(read), *read.model, calls);
+  } else {
+    reading.checked = name_disorder(result, read.counters, calls);
+  }
+  return reading;
 }
 
 }  // namespace tally::sim

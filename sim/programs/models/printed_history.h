@@ -14,12 +14,14 @@ class PrintedHistory {
   struct Reading {
     CallHistory calls;  // with the times at which their lines were printed
     Checked checked;
+    AttemptsByName checks = {};  // see Work
   };
 
   void add(VirtualTime at, std::string_view line);
   const std::string& text() const { return text_; }
   // The checkers go by the times in the text.
-  Reading check(const ModelOptions& options, VirtualTime healed_at) const;
+  Reading check(const Model& model, VirtualTime healed_at,
+                const Circumstances& circumstances) const;
 
  private:
   std::string text_;

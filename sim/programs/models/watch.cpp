@@ -92,8 +92,14 @@ class WatchModel final : public Model {
     return reads;
   }
 
-  Checked check(const CallHistory& history) const override {
+  Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
     return {judge_streams(streams_, history)};
+  }
+
+  void count_checks(const ClientCall& call, AttemptsByName& checks) const override {
+    Model::count_checks(call, checks);
+    if (call.function == "poll")
+      count_check(checks["polls with events"], !answer_of(streams_, call).events.empty());
   }
 
  private:

@@ -8,7 +8,7 @@
 
 namespace tally::sim {
 
-// Returns the first breach of each rule, those of the store or log before those of its watches.
+// Returns the breaches of each rule, those of the store or log before those of its watches.
 // REQUIRES: all requests and answers have the forms of watches.h.
 std::vector<Finding> judge_streams(Streams streams, const CallHistory& all);
 

@@ -6,30 +6,34 @@
 
 #include "core/text.h"
 #include "sim/plan/failure_id.h"
+#include "sim/programs/findings/names.h"
 #include "sim/programs/machines/assertions.h"
 
 namespace tally::sim {
 namespace {
 
-constexpr Duration kMoment = ms(100);
-constexpr int kSigtrap = 5;
-constexpr int kSigabrt = 6;
+constexpr const char* kCrashRule = "a process crashes";
 
 std::string both(const std::string& first, const std::string& second) {
   return second.empty() ? first : with_symptom(first, second);
 }
 
+std::string frames_of(const Ending& end) {
+  return end.scene.stacks.empty() ? "" : top_frames_text(end.scene.stacks[0]);
+}
+
 }  // namespace
 
-void FailureWatch::on_line(std::string_view line) {
+void FailureWatch::on_line(std::string_view line, const std::string& path) {
   const auto is_in_line = [&](const std::string& text) { return line_has(line, text); };
   const std::vector<std::string>& texts = program_.launch().fails_when;
   if (const std::string report = sanitizer_report_in(line); !report.empty()) {
-    lines_.push_back({LogQuote(report), "", programs_.now()});
-  } else if (!lines_.empty() && lines_.back().quote.wants_more() && !trimmed(line).empty()) {
+    lines_.push_back({LogQuote(report), "", programs_.now(), path});
+  } else if (!lines_.empty() && lines_.back().path == path && lines_.back().quote.wants_more() &&
+             !trimmed(line).empty()) {
     lines_.back().quote.add(without_colours(line));
   } else if (const auto text = std::ranges::find_if(texts, is_in_line); text != texts.end()) {
-    lines_.push_back({LogQuote(without_colours(line)), printable(*text), programs_.now()});
+    lines_.push_back({LogQuote(without_colours(line)), printable(*text), programs_.now(), path});
   } else {
     return;
   }
@@ -39,14 +43,15 @@ void FailureWatch::on_line(std::string_view line) {
   if (last.matched.empty() && !last.quote.wants_more()) report_line(last);
 }
 
-bool FailureWatch::take(const Crash& crash, bool may_abort) {
-  if (crash.is_of_command || crash.signal == kSigtrap || (crash.signal == kSigabrt && may_abort))
-    return false;
-  if (crash_) return true;
-  crash_ = crash;
-  crashed_at_ = programs_.now();
-  seen_at_ = seen_at_.value_or(crashed_at_);
-  return true;
+void FailureWatch::on_crash(const Ending& crash, std::string when, std::string exit_rule) {
+  if (!crash_) crash_ = {crash, std::move(when), std::move(exit_rule)};
+  seen_at_ = seen_at_.value_or(programs_.now());
+}
+
+void FailureWatch::drop_lines_of_data() {
+  std::erase_if(lines_, [&](const Marked& one) {
+    return !one.path.empty() && !program_.is_log_file(one.path);
+  });
 }
 
 std::optional<Duration> FailureWatch::time_left() const {
@@ -64,15 +69,73 @@ std::string FailureWatch::with_first_line(const std::string& symptom) const {
   return symptom.find(words) != symptom.npos ? symptom : with_symptom(symptom, words);
 }
 
-void FailureWatch::report_line(const Marked& marked) {
-  program_.blame({.oracle = Oracle::kProcess,
-                  .rule = marked.matched.empty() ? "a sanitizer reports an error"
-                                                 : "a server prints a failure",
-                  .message = fmt::format(
-                      "{} prints {}{}", to_string(programs_.who(program_.number())),
-                      marked.matched.empty() ? "" : "a text of fails_when: ", marked.quote.text()),
-                  .symptom = marked.symptom()},
-                 marked.at);
+std::string FailureWatch::exit_symptom(const Ending& end, const std::string& error) const {
+  return both(with_first_line(error), frames_of(end));
+}
+
+Finding FailureWatch::finding_of(const Marked& marked) const {
+  return {
+      .oracle = Oracle::kProcess,
+      .rule = marked.matched.empty() ? "a sanitizer reports an error" : "a server prints a failure",
+      .message = fmt::format(
+          "{} {} {}{}", name_, marked.path.empty() ? "prints" : "writes to " + marked.path,
+          marked.matched.empty() ? "" : "a text of fails_when: ", marked.quote.text()),
+      .symptom = marked.symptom(),
+      .scene = Scene{marked.at, program_.number()}};
+}
+
+// Files of 0.6.0 know a crash by when it has happened, and by the first error before it. An error
+// that the program has survived would match other crashes too, and is left out.
+std::vector<std::string> FailureWatch::former_clauses(const Crash& crash,
+                                                      bool breaks_exit_rule) const {
+  const Ending& end = crash.end;
+  const bool is_unrelated = program_.has_earlier_error(end);
+  const std::string how = program_.machine().exit() ? program_.exit_text() : end.how;
+  const std::string error =
+      is_unrelated ? "" : program_.console_log().symptom(end.scene.at - kMoment);
+  std::vector<std::string> clauses = {
+      with_symptom(kCrashRule, both(both(end.text(), error), frames_of(end)))};
+  const bool has_error = !is_unrelated && !program_.console_log().symptom(end.began_at).empty();
+  if (!lines_.empty()) clauses.insert(clauses.begin(), clause_of(finding_of(lines_.front())));
+  clauses.insert(
+      breaks_exit_rule ? clauses.begin() : clauses.end(),
+      with_symptom(crash.exit_rule, exit_symptom(end, has_error ? program_.symptom() : how)));
+  return clauses;
+}
+
+void FailureWatch::report_crash(bool breaks_exit_rule) {
+  drop_lines_of_data();
+  const Crash crash = *std::exchange(crash_, std::nullopt);
+  const Ending& end = crash.end;
+  const std::string subject = program_.machine().exit() && program_.exit_text() == end.how
+                                  ? name_
+                                  : "on " + name_ + ", " + end.program;
+  const std::string words =
+      end.message.empty() ? program_.log().last_words(end.began_at) : ". It says: " + end.message;
+  programs_.findings.report(
+      {.oracle = Oracle::kProcess,
+       .rule = kCrashRule,
+       .message = fmt::format("{} {}, {}{}", subject, end.how, crash.when, words),
+       .symptom = with_first_line(end.symptom),
+       .former_clauses = former_clauses(crash, breaks_exit_rule),
+       .scene = end.scene});
+}
+
+void FailureWatch::report_exit(const std::string& when, const std::string& rule) {
+  drop_lines_of_data();
+  const Ending& end = program_.last_ending();
+  Finding finding{.oracle = Oracle::kProcess,
+                  .rule = rule,
+                  .message = fmt::format("{} {}, {}{}", name_, program_.exit_text(), when,
+                                         program_.last_words()),
+                  .symptom = exit_symptom(end, program_.symptom()),
+                  .scene = end.scene};
+  if (!end.message.empty() && program_.has_earlier_error(end)) {
+    finding.former_clauses = {clause_of(finding)};
+    finding.symptom = with_first_line(end.symptom);
+    finding.message += ". Its last: " + end.message;
+  }
+  programs_.findings.report(finding);
 }
 
 void FailureWatch::finish() {
@@ -81,21 +144,13 @@ void FailureWatch::finish() {
 }
 
 void FailureWatch::report() {
-  const std::string name = to_string(programs_.who(program_.number()));
+  drop_lines_of_data();
   if (!lines_.empty()) {
     report_line(lines_.front());
     const std::string reported = lines_.front().symptom();
     std::erase_if(lines_, [&](const Marked& one) { return one.symptom() == reported; });
   } else if (crash_) {
-    const ProgramLog& log = program_.log();
-    const std::string error = log.symptom(crashed_at_ - kMoment);
-    program_.blame(
-        {Oracle::kProcess,
-         "a process crashes",
-         fmt::format("on {}, {}{}", name, text_of(*crash_), log.last_words(crashed_at_ - kMoment)),
-         {},
-         both(text_of(*crash_), error)},
-        crashed_at_, crashed_at_);
+    report_crash(/*breaks_exit_rule=*/false);
   }
   crash_.reset();
   seen_at_.reset();

@@ -1,6 +1,6 @@
-// FailureWatch reports the failures that a node may outlive: a process that crashes, and a line
-// that `fails_when` or a sanitizer marks. It waits a moment, because the cause may follow in the
-// next line, and because an end of the whole node says more.
+// FailureWatch reports how a node fails: an exit without a cause, a process that crashes, and a
+// line that `fails_when` or a sanitizer marks. A node may outlive the last two. So it waits a
+// moment, because the cause may follow in the next line, and an end of the whole node says more.
 #pragma once
 
 #include <optional>
@@ -17,14 +17,17 @@ class FailureWatch {
   FailureWatch(Programs& programs, const Program& program)
       : programs_(programs), program_(program) {}
 
-  void on_line(std::string_view line);
-  // Returns false if the crash is no violation. With `may_abort`, SIGABRT is a deliberate end.
-  bool take(const Crash& crash, bool may_abort);
+  // `path` is that of a log file, or "".
+  void on_line(std::string_view line, const std::string& path = {});
+  // `when` is for the message, and `exit_rule` is what an exit would break now.
+  void on_crash(const Ending& crash, std::string when, std::string exit_rule);
   bool has_crash() const { return crash_.has_value(); }
   // Returns how long it still waits before report(), or nullopt if it has seen nothing.
   std::optional<Duration> time_left() const;
-  // Returns the symptom of a node's end, with the marked line that counts as a part of it.
-  std::string with_first_line(const std::string& symptom) const;
+  // These report that the whole node has ended. A marked line counts as a part of that.
+  // `breaks_exit_rule`: a mere exit would be a violation too. REQUIRES: has_crash()
+  void report_crash(bool breaks_exit_rule);
+  void report_exit(const std::string& when, const std::string& rule);
   // Reports the first failure that it has seen, if any.
   void report();
   // Reports all, so that a known one hides no other.
@@ -35,17 +38,29 @@ class FailureWatch {
     LogQuote quote;
     std::string matched;  // the text of `fails_when` that it contains, or "" for a sanitizer
     VirtualTime at;
+    std::string path;
 
     std::string symptom() const;
   };
 
-  void report_line(const Marked& marked);
+  struct Crash {
+    Ending end;
+    std::string when;
+    std::string exit_rule;
+  };
+
+  void drop_lines_of_data();
+  std::string with_first_line(const std::string& symptom) const;
+  std::string exit_symptom(const Ending& end, const std::string& error) const;
+  std::vector<std::string> former_clauses(const Crash& crash, bool breaks_exit_rule) const;
+  Finding finding_of(const Marked& marked) const;
+  void report_line(const Marked& marked) { programs_.findings.report(finding_of(marked)); }
 
   Programs& programs_;
   const Program& program_;
+  const std::string name_ = to_string(programs_.who(program_.number()));
   std::vector<Marked> lines_;
   std::optional<Crash> crash_;
-  VirtualTime crashed_at_{};
   std::optional<VirtualTime> seen_at_;  // the first of these
 };
 

@@ -54,8 +54,7 @@ std::string ProcessHost::symptom() const {
   if (is_up() && operator_.probe()) return operator_.probe()->symptom();
   if (!has_node()) return program_.symptom();
   if (life_.phase == Phase::kAskedToStop) return "it does not end after SIGTERM";
-  const std::string error = program_.log().symptom(life_.started_at);
-  return error.empty() ? "a node is not up" : error;
+  return program_.symptom_since(life_.started_at, "a node is not up");
 }
 
 bool ProcessHost::has_fallen_silent() const {
@@ -67,10 +66,6 @@ bool ProcessHost::has_fallen_silent() const {
   const std::optional<VirtualTime> answered_at = program_.recorder().answered_at();
   return answered_at && answered_at < life_.started_at &&
          std::ranges::any_of(programs_.all, has_asked);
-}
-
-bool ProcessHost::has_met_disk_error() const {
-  return program_.machine().disk_trouble_count() > life_.earlier_disk_trouble_count;
 }
 
 // A new member that has run for a while speaks for itself.
@@ -86,19 +81,66 @@ Duration ProcessHost::settling_time_left() const {
          programs_.now();
 }
 
+// ---- Ends
+
+void ProcessHost::note_disk_trouble() {
+  const uint64_t count = program_.machine().disk_trouble_count();
+  if (std::exchange(life_.disk_trouble_count, count) != count)
+    life_.disk_trouble_at = programs_.now();
+}
+
+// A program that goes on for long has got over the error, unless it says otherwise.
+bool ProcessHost::gives_up_on_disk(const Ending& end) const {
+  if (!life_.disk_trouble_at) return false;
+  const Duration patience =
+      std::clamp(10 * programs_.setup.election_timeout, kShutdownTime, ms(10'000));
+  return end.names_disk_error || programs_.now() - *life_.disk_trouble_at <= patience;
+}
+
+std::string ProcessHost::age_text() const {
+  return fmt::format("{} ms after its {}", (programs_.now() - life_.started_at) / ms(1),
+                     start_count() == 1 ? "start" : "restart");
+}
+
+const char* ProcessHost::exit_rule() const {
+  if (programs_.now() - life_.started_at >= programs_.setup.starts_within)
+    return "a process ends without a cause";
+  return start_count() == 1 ? "a server does not start" : "a server does not start again";
+}
+
+// Only the disk excuses a crash, and only a deliberate one.
+bool ProcessHost::judge_crash(const Ending& crash) {
+  note_disk_trouble();
+  if (crash.kind == Ending::Kind::kAbort && gives_up_on_disk(crash)) {
+    life_.disk_trouble_at = programs_.now();  // its other processes may follow
+    return false;
+  }
+  if (crash.kind == Ending::Kind::kAbort && has_damaged_disk()) return false;
+  failures_.on_crash(crash, age_text(), exit_rule());
+  return true;
+}
+
 void ProcessHost::judge_exit() {
   exit_text_ = program_.exit_text();
   const std::optional<ProgramExit> exit = program_.machine().exit();
   const bool may_exit = program_.launch().may_exit;
-  // Nothing excuses a crash, which failures_ will report.
-  if (failures_.has_crash() && (has_met_disk_error() || has_damaged_disk() || may_exit)) return;
-  if (has_met_disk_error()) {
+  if (failures_.has_crash()) {
+    return failures_.report_crash(!may_exit && life_.phase != Phase::kAskedToStop &&
+                                  !life_.disk_trouble_at && !has_damaged_disk());
+  }
+  if (!exit) return;
+  if (gives_up_on_disk(program_.last_ending())) {
     exit_text_ += ", as it may after a full or failing disk";
     programs_.findings.remark("a server ends after a full or failing disk, and is started again");
     return;
   }
-  if (life_.phase == Phase::kAskedToStop || !exit) return;
-  if (has_damaged_disk() && (!may_exit || exit->code != 0 || exit->signal != 0)) {
+  if (life_.phase == Phase::kAskedToStop) {
+    const bool obeys = exit->signal == stop_signal() || exit->code == 128 + stop_signal();
+    if (exit->has_failed() && !obeys)
+      programs_.findings.remark("a server that is asked to stop " + exit_text_);
+    return;
+  }
+  if (has_damaged_disk() && (!may_exit || exit->has_failed())) {
     exit_text_ += ", as it may with a damaged disk";
     disk_state_ = DiskState::kCondemned;
     programs_.findings.remark("a server stops after damage, and gets a new disk");
@@ -110,23 +152,11 @@ void ProcessHost::judge_exit() {
   }
   if (may_exit) {
     programs_.findings.remark("a server ends as may_exit allows, and is started again");
-    const bool has_failed = exit->code != 0 || exit->signal != 0;
     failed_start_count_ =
-        has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
+        exit->has_failed() && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
     return;
   }
-  const Duration age = programs_.now() - life_.started_at;
-  const char* rule = "a process ends without a cause";
-  if (age < programs_.setup.starts_within) {
-    rule = start_count() == 1 ? "a server does not start" : "a server does not start again";
-  }
-  program_.blame(
-      {.oracle = Oracle::kProcess,
-       .rule = rule,
-       .message = fmt::format("n{} {}, {} ms after its {}{}", id().value(), exit_text_, age / ms(1),
-                              start_count() == 1 ? "start" : "restart", program_.last_words()),
-       .symptom = failures_.with_first_line(program_.symptom())},
-      programs_.now(), programs_.now() - std::min(age, ms(100)));
+  failures_.report_exit(age_text(), exit_rule());
 }
 
 }  // namespace tally::sim

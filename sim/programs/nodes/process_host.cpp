@@ -43,16 +43,16 @@ ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t numb
     return steps_.on_program_step(programs_.now(), type, text);
   });
   program_.on_delay([this](const auto&... delay) { delays_.on_delay(delay...); });
-  program_.on_crash([this](const Crash& crash) {
-    return failures_.take(crash, has_met_disk_error() || has_damaged_disk());
-  });
+  program_.on_crash([this](const Ending& crash) { return judge_crash(crash); });
+  program_.on_log_file(
+      [this](const LogFiles::Line& line) { failures_.on_line(line.text, line.path); });
 }
 
 // ---- Starts
 
 void ProcessHost::create_node() {
   notes_.clear();
-  life_ = {};
+  life_ = {.disk_trouble_count = program_.machine().disk_trouble_count()};
   operator_.on_start();
   if (disk_state_ == DiskState::kCondemned) {
     lose_disk();
@@ -93,10 +93,14 @@ void ProcessHost::become_ready() {
   if (life_.phase == Phase::kStarting) life_.phase = Phase::kReady;
 }
 
-void ProcessHost::ask_to_stop() {
+int ProcessHost::stop_signal() const {
   const ImagePtr& image = operator_.launch().start.image;
+  return image ? image->config.stop_signal : kSigterm;
+}
+
+void ProcessHost::ask_to_stop() {
   life_.phase = Phase::kAskedToStop;
-  program_.machine().send_signal(image ? image->config.stop_signal : kSigterm);
+  program_.machine().send_signal(stop_signal());
 }
 
 void ProcessHost::start_program() {
@@ -114,7 +118,7 @@ void ProcessHost::start_program() {
     start.arguments.insert(start.arguments.end(), more.begin(), more.end());
   }
   life_ = {.started_at = programs_.now(),
-           .earlier_disk_trouble_count = program_.machine().disk_trouble_count()};
+           .disk_trouble_count = program_.machine().disk_trouble_count()};
   if (launch.ready_when.empty()) become_ready();
   notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
   if (!program_.start(start)) refusal_ = "its program cannot be loaded";
@@ -147,6 +151,7 @@ void ProcessHost::run_node() {
     return;
   }
   Time next = std::min(program_.run(now()), operator_.kills_at());
+  note_disk_trouble();
   if (is_crashing()) return;
   if (!has_process()) return judge_exit();
   next = std::min({next, continue_preparing(), continue_watching()});
@@ -302,7 +307,7 @@ void ProcessHost::upgrade() {
 }
 
 void ProcessHost::restart_after_disk_error() {
-  if (!has_node() || !has_met_disk_error()) return;
+  if (!has_node() || !life_.disk_trouble_at) return;
   programs_.say(number(), "has met a full or failing disk, so its operator restarts it");
   kill_at(now(),
           "a server that has met a full or failing disk is killed at healing, and started again");

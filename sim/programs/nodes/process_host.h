@@ -107,7 +107,8 @@ class ProcessHost final : public Host {
   struct Life {
     Phase phase = Phase::kStarting;
     VirtualTime started_at{};
-    uint64_t earlier_disk_trouble_count = 0;
+    uint64_t disk_trouble_count = 0;                  // of the machine
+    std::optional<VirtualTime> disk_trouble_at = {};  // when that has last grown
     uint64_t election = 0;  // NodeRecords::election_count when it last said that it leads
   };
 
@@ -117,6 +118,7 @@ class ProcessHost final : public Host {
 
   void start_program();
   void become_ready();
+  int stop_signal() const;
   void ask_to_stop();
   void kill_at(Time at, const char* remark);
   void replace_disk();
@@ -133,7 +135,11 @@ class ProcessHost final : public Host {
 
   // ---- node_health.cpp
   bool has_damaged_disk() const { return disk_state_ >= DiskState::kDamaged; }
-  bool has_met_disk_error() const;
+  void note_disk_trouble();
+  bool gives_up_on_disk(const Ending& end) const;
+  std::string age_text() const;
+  const char* exit_rule() const;
+  bool judge_crash(const Ending& crash);
   bool is_stuck_in_replacement() const;
   Duration settling_time_left() const;
   void judge_exit();

@@ -1,0 +1,86 @@
+#include "sim/programs/findings/names.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/plan/failure_id.h"
+#include "sim/world/oracles.h"
+
+namespace tally::sim {
+namespace {
+
+// "line 10" is not in "line 105", and G0 is no G0-realtime.
+bool has_text(Oracle oracle, const std::string& clause, const std::string& text) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  const std::string whole = fingerprint(Violation{oracle, clause, {}});
+  for (size_t at = whole.find(text); at != whole.npos; at = whole.find(text, at + 1)) {
+    const size_t end = at + text.size();
+    if (oracle == Oracle::kIsolation && whole[end] == '-') continue;
+    if (!is_digit(whole[end]) || !is_digit(whole[end - 1])) return true;
+  }
+  return false;
+}
+
+// Returns true if `text` says no more of an end than its rule, and its code or signal.
+bool fits_any_end(Oracle oracle, std::string_view rule, const std::string& text) {
+  const std::string number = text.substr(text.find_last_not_of("0123456789") + 1);
+  const std::string death = "dies of the signal " + number;
+  if (number.size() > 3) return false;
+  return text.ends_with(death) || has_text(oracle, with_symptom(rule, death), text) ||
+         has_text(oracle, with_symptom(rule, "exits with the code " + number), text);
+}
+
+}  // namespace
+
+bool is_about_answers(Oracle oracle) {
+  return oracle != Oracle::kProcess && oracle != Oracle::kLiveness && oracle != Oracle::kSetup &&
+         oracle != Oracle::kClient;
+}
+
+std::string clause_of(const Finding& finding) {
+  return finding.symptom.empty() ? finding.rule : with_symptom(finding.rule, finding.symptom);
+}
+
+std::vector<std::string> aliases_of(const Finding& finding) {
+  std::vector<std::string> aliases = finding.former_clauses;
+  if (finding.rival != Harm::kOther)
+    aliases.push_back(with_symptom(finding.rule, name_of(finding.rival)));
+  return aliases;
+}
+
+bool is_known_as(const Finding& finding, const std::string& text) {
+  const auto has_it = [&](const std::string& clause) {
+    return has_text(finding.oracle, clause, text);
+  };
+  return has_it(clause_of(finding)) || std::ranges::any_of(aliases_of(finding), has_it);
+}
+
+std::vector<std::string> names_to_admit(const Finding& finding) {
+  if (!is_about_answers(finding.oracle)) return {};
+  std::vector<std::string> names = aliases_of(finding);
+  names.insert(names.end(), {finding.rule, clause_of(finding), finding.symptom,
+                             name_of(finding.anomaly), name_of(finding.rival)});
+  std::erase(names, "");
+  std::erase(names, kNoOrder);
+  return names;
+}
+
+std::optional<std::string> class_hidden_by(const std::string& text) {
+  using enum Oracle;
+  if (has_text(kLinearizability, with_symptom(kNoOrder, ""), text)) return "every wrong answer";
+  for (const Oracle oracle : {kProcess, kLiveness, kSetup, kClient, kLog, kWatch, kIsolation,
+                              kEventualConsistency, kAssertion, kRule}) {
+    if (has_text(oracle, "", text)) return fmt::format("every violation of {}", name_of(oracle));
+  }
+  const auto fits = [&](std::string_view rule) { return fits_any_end(kProcess, rule, text); };
+  if (std::ranges::any_of(description_of(kProcess).clauses, fits) ||
+      fits_any_end(kClient, kClientFails, text))
+    return "all such failures of a program, whatever their cause";
+  if (has_text(kRule, kValidHistory, text) || has_text(kClient, kCheckFails, text) ||
+      has_text(kClient, kNoValidHistory, text))
+    return "all that the check of the history finds";
+  return std::nullopt;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,63 @@
+// Classifies the end of a process by its status and its own last words. This happens once, and
+// knows nothing of faults or of the cluster file, so that no excuse can change what has happened.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "sim/process/machine.h"
+#include "sim/programs/machines/runtime_reports.h"
+
+namespace tally::sim {
+
+// What a program prints or does within this time belongs to one failure.
+inline constexpr Duration kMoment = ms(100);
+// An orderly shutdown may take so long after its cause.
+inline constexpr Duration kShutdownTime = ms(3000);
+
+struct Ending {
+  enum class Kind : uint8_t {
+    kExit,    // with any code, or by a signal from outside
+    kAbort,   // a panic, a failed assertion or an uncaught exception, with which a program may give
+              // up
+    kDefect,  // what no program does on purpose, such as SIGSEGV or a nil pointer
+  };
+
+  Kind kind = Kind::kExit;
+  std::string program = {};
+  std::string how = {};      // such as "dies of the signal 11"
+  std::string message = {};  // the fatal one, or ""
+  // What tells it from others, in words that other runs share. For kExit, it may be empty.
+  std::string symptom = {};
+  VirtualTime began_at{};  // with the first of its last words
+  bool names_disk_error = false;
+  Scene scene = {};
+
+  bool is_crash() const { return kind != Kind::kExit; }
+  std::string text() const { return program + " " + how; }
+};
+
+// Such as "exits with the code 1".
+std::string exit_text_of(const ProgramExit& exit);
+
+// Keeps what each process of a machine has printed last.
+class Endings {
+ public:
+  void add(int pid, VirtualTime at, std::string_view bytes);
+  // `stack` is that of a process with Death::own_signal. REQUIRES: `death` has an exit.
+  Ending classify(const Death& death, VirtualTime at, Stack stack = {});
+
+ private:
+  struct Output {
+    PrintedLines lines;
+    PrintedLine rest;  // has no end yet
+
+    void push(PrintedLine line);
+  };
+
+  std::map<int, Output> outputs_;  // by pid
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,43 @@
+// LogFiles tells a server's log files from its data files, which may be text too, and be named
+// "log". docs/crashes.md has the rules.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sim/process/machine.h"
+
+namespace tally::sim {
+
+class LogFiles {
+ public:
+  struct Line {
+    std::string path;
+    std::string text;
+  };
+
+  // Returns the lines of logs that are complete now.
+  std::vector<Line> take(const TextUse& use);
+  // Returns those that have no end yet.
+  std::vector<Line> flush();
+  // A file may turn out to be data after its first lines.
+  bool is_log(const std::string& path) const;
+
+ private:
+  struct File {
+    enum class Style : uint8_t { kEmpty, kBinary, kPlain, kLevels, kTimes, kStderr };
+
+    Style style = Style::kEmpty;
+    bool is_synced = false;
+    std::string writer;
+    std::set<std::string, std::less<>> readers;  // programs, like the writer
+    std::string rest;                            // has no end yet
+  };
+
+  std::map<std::string, File> files_;
+};
+
+}  // namespace tally::sim

@@ -1,0 +1,74 @@
+// The part of Program that learns how its processes end.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/plan/failure_id.h"
+#include "sim/programs/machines/program.h"
+
+namespace tally::sim {
+
+void Program::on_death(const Death& death) {
+  const bool is_of_node = number_ < programs_.node_count() && !death.is_of_command;
+  if (death.own_signal != 0 ||
+      (is_of_node && death.tid != 0 && programs_.spec.cores_at == programs_.now()))
+    write_core(death.tid, death.own_signal);
+  // An Errand says how its command has ended.
+  if (!death.exit || (death.is_of_command && death.own_signal == 0)) return;
+  const bool needs_stack = death.own_signal != 0 && !death.is_of_command;
+  Ending end = endings_.classify(death, programs_.now(),
+                                 needs_stack ? machine_.stack_of(death.tid) : Stack());
+  end.scene.node = number_;
+  for (Stack& stack : end.scene.stacks) stack.machine = to_string(programs_.who(number_));
+
+  const bool is_last = death.ends_program && !death.is_of_command;
+  if (is_last) {
+    for (const LogFiles::Line& line : log_files_.flush()) on_file_line(line);
+    last_ending_ = end;
+  }
+  if (death.own_signal != 0 || (end.is_crash() && !is_last))
+    programs_.say(number_, "its process " + end.text());
+  if (end.is_crash() && !death.is_of_command) {
+    last_crash_ = end;
+    if (crash_listener_ && crash_listener_(end)) return;
+  }
+  if (death.own_signal != 0 ||
+      (!is_last && (end.is_crash() || (is_of_node && death.exit->has_failed()))))
+    programs_.findings.remark("the process " + end.text());
+}
+
+void Program::write_core(int tid, int signal) const {
+  if (programs_.spec.cores.empty()) return;
+  CoreFile core = machine_.write_core(tid, signal, programs_.spec.cores);
+  core.title += fmt::format(" on {} at {} ms{}", to_string(programs_.who(number_)),
+                            ms_text(programs_.now().time_since_epoch().count()),
+                            signal != 0 ? ", as it " + exit_text_of({.signal = signal}) : "");
+  if (std::ranges::count(programs_.cores, core.command, &CoreFile::command) == 0)
+    programs_.cores.push_back(std::move(core));
+}
+
+VirtualTime Program::end_began_at() const {
+  const bool is_sudden = machine_.exit() && machine_.exit()->signal != 0;
+  return programs_.now() - (is_sudden ? kMoment : kShutdownTime);
+}
+
+std::string Program::symptom_since(VirtualTime since, const std::string& otherwise) const {
+  if (machine_.exit() && machine_.exit()->is_out_of_memory) return exit_text();
+  std::string last = (machine_.exit() ? coloured_log_ : console_log_).symptom(since);
+  std::string all = last.empty() ? otherwise : last;
+  for (const ProgramLog* one : {&console_log_, &log_}) {
+    const std::string error = one->symptom(since);
+    if (!error.empty() && std::exchange(last, error) != error) all = with_symptom(all, error);
+  }
+  return all;
+}
+
+std::string Program::parting_symptom() const {
+  // A script ends soon after its program.
+  const bool has_crashed = last_crash_ && programs_.now() - last_crash_->scene.at <= kMoment;
+  const std::string& words = (has_crashed ? *last_crash_ : last_ending_).symptom;
+  return words.empty() ? exit_text() : words;
+}
+
+}  // namespace tally::sim

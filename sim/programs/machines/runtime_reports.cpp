@@ -1,0 +1,163 @@
+#include "sim/programs/machines/runtime_reports.h"
+
+#include <algorithm>
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/process/machine.h"
+
+namespace tally::sim {
+namespace {
+
+using MaybeReport = std::optional<RuntimeReport>;
+
+std::string line_at(const PrintedLines& lines, size_t at) {
+  return at < lines.size() ? lines[at].text : "";
+}
+
+bool has_part(std::string_view text, std::string_view part) { return text.find(part) != text.npos; }
+
+// Returns "" if `before` is missing, and all the rest if `after` is.
+std::string part_between(std::string_view text, std::string_view before,
+                         std::string_view after = "\n") {
+  if (!has_part(text, before)) return {};
+  text.remove_prefix(text.find(before) + before.size());
+  return std::string(text.substr(0, text.find(after)));
+}
+
+StackFrame printed_frame(const std::string& function, const std::string& line, bool is_library) {
+  return {.function = function,
+          .line = line.substr(line.rfind('/') + 1),
+          .symbol = function,
+          .is_library = is_library};
+}
+
+MaybeReport go_report_at(const PrintedLines& lines, size_t at) {
+  constexpr size_t kLineCountMax = 300;
+  const std::string& head = lines[at].text;
+  const bool is_panic = head.starts_with("panic: ");
+  const bool is_signal = head.starts_with("SIG") && line_at(lines, at + 1).starts_with("PC=") &&
+                         !head.starts_with("SIGQUIT");
+  if (!is_panic && !is_signal && !head.starts_with("fatal error: ")) return std::nullopt;
+  RuntimeReport report{at,
+                       lines.size(),
+                       {head.substr(0, head.find(" [recovered"))},
+                       {},
+                       2,
+                       /*needs_exit_code=*/true};
+  std::string text;
+  for (size_t i = at; i < std::min(lines.size(), at + kLineCountMax); ++i)
+    text += lines[i].text + "\n";
+  if (!is_panic && !has_part(text, "\ngoroutine ")) return std::nullopt;
+  if (const std::vector<Stack> stacks = printed_stacks(text); !stacks.empty())
+    report.stack = stacks[0];
+  for (StackFrame& frame : report.stack.frames) frame.symbol = frame.function;
+  report.stack.state = "as it panics";
+  return report;
+}
+
+MaybeReport rust_report_at(const PrintedLines& lines, size_t at) {
+  const std::string& head = lines[at].text;
+  if (!has_part(head, "thread '") || !has_part(head, " panicked at ")) return std::nullopt;
+  RuntimeReport report{at, at + 1, {head.substr(head.find("panicked at "))}, {}, 101};
+  if (head.ends_with(':')) report.message.push_back(line_at(lines, report.end_line++));
+  return report;
+}
+
+MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
+  const std::string& head = lines[at].text;
+  if (!head.starts_with("Exception in thread \"")) return std::nullopt;
+  const std::string thread = part_between(head, "\"", "\" ");
+  RuntimeReport report{at,
+                       at + 1,
+                       {part_between(head, "\" ")},
+                       {"Java's thread " + thread, "as it throws"},
+                       thread == "main" ? 1 : 0};
+  for (size_t next = at + 1; next < report.end_line + 3; ++next) {  // a message may have more lines
+    const std::string line = line_at(lines, next);
+    if (line.starts_with("Exception in thread")) break;
+    if (line.starts_with("Caused by: ")) {
+      report.message = {report.message[0], line};
+      report.stack.frames.clear();
+    } else if (line.starts_with("\tat ")) {
+      const std::string method = part_between(line, "at ", "(");
+      report.stack.frames.push_back(
+          printed_frame(method.substr(method.rfind('/') + 1), part_between(line, "(", ")"),
+                        method.starts_with("java.") || method.starts_with("jdk.")));
+    } else if (!line.starts_with('\t')) {
+      continue;
+    }
+    report.end_line = next + 1;
+  }
+  return report;
+}
+
+// The traceback of a caught exception begins where it was caught, and not at the top of its thread.
+MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
+  if (!lines[at].text.ends_with("Traceback (most recent call last):")) return std::nullopt;
+  const size_t margin = has_part(lines[at].text, "+ Exception Group") ? 4 : 0;
+  RuntimeReport report{at, at + 1, {}, {"Python", "as it raises"}};
+  std::vector<StackFrame>& frames = report.stack.frames;
+  while (report.message.empty()) {
+    const std::string line = line_at(lines, report.end_line++).erase(0, margin);
+    if (!line.starts_with(' ')) report.message = {line};
+    if (!line.starts_with("  File \"") || !has_part(line, ", in ")) continue;
+    const std::string file = part_between(line, "\"", "\"");
+    const bool is_library = file.starts_with("<frozen") ||
+                            (has_part(file, "/lib/python3") && !has_part(file, "-packages/"));
+    frames.insert(frames.begin(),
+                  printed_frame(part_between(line, ", in "),
+                                file + ":" + part_between(line, ", line ", ","), is_library));
+  }
+  const std::string top = frames.empty() ? "" : frames.back().function;
+  const std::string next = line_at(lines, report.end_line + 1);
+  const bool is_chained = next.starts_with("During handling of the above") ||
+                          next.starts_with("The above exception was");
+  if (is_chained ||
+      (top != "<module>" && top != "_run_module_as_main" && !top.starts_with("_bootstrap")))
+    return std::nullopt;
+  return report;
+}
+
+// Node prints FILE:LINE, that line of the source with a mark below it, and then what was thrown.
+MaybeReport node_report_at(const PrintedLines& lines, size_t at) {
+  const std::string& head = lines[at].text;
+  const size_t colon = head.find_last_not_of("0123456789");
+  if (colon == head.npos || head[colon] != ':' || colon + 1 == head.size() ||
+      line_at(lines, at + 2).find_first_not_of(" \t^") != std::string::npos)
+    return std::nullopt;
+  size_t next = at + 3;
+  while (next < lines.size() && lines[next].text.empty()) ++next;
+  RuntimeReport report{at, next + 1, {line_at(lines, next)}, {"JavaScript", "as it throws"}, 1};
+  for (; next < lines.size() && !lines[next].text.starts_with("Node.js v"); ++next) {
+    const std::string& line = lines[next].text;
+    if (!line.starts_with("    at ") || (!report.stack.frames.empty() && next > report.end_line))
+      continue;
+    const bool has_name = has_part(line, " (");
+    const std::string place = has_name ? part_between(line, " (", ")") : part_between(line, "at ");
+    report.stack.frames.push_back(
+        printed_frame(has_name ? part_between(line, "at ", " (") : "<anonymous>",
+                      place.substr(0, place.rfind(':')),
+                      place.starts_with("node:") || place.starts_with("internal/")));
+    report.end_line = next + 1;
+  }
+  // Before version 17, no line ends the report.
+  const bool is_old = !report.stack.frames.empty() && has_part(line_at(lines, at + 2), "^");
+  if (next >= lines.size()) report.exit_code = 0;
+  return next < lines.size() || is_old ? MaybeReport(report) : std::nullopt;
+}
+
+}  // namespace
+
+std::vector<RuntimeReport> runtime_reports_in(const PrintedLines& lines) {
+  std::vector<RuntimeReport> all;
+  for (size_t at = 0; at < lines.size(); ++at) {
+    for (const auto read :
+         {go_report_at, rust_report_at, java_report_at, python_report_at, node_report_at}) {
+      if (MaybeReport report = read(lines, at)) all.push_back(std::move(*report));
+    }
+  }
+  return all;
+}
+
+}  // namespace tally::sim
