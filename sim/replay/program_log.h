@@ -25,6 +25,8 @@ inline bool is_error(const TraceLine& line) {
 
 // True if such an error has a word that programs use for their end, such as "fatal" or "assertion".
 bool is_fatal_line(std::string_view line);
+// True if it has words, but only such as "FATAL" and "failed".
+bool says_only_that_it_fails(std::string_view line);
 
 // Returns the words of a line, without those that differ between runs: numbers, dates, paths and
 // names in single quotes. Stored scenarios contain shapes, so a change can make them fail.

@@ -54,10 +54,10 @@ std::vector<std::string> neglected_checks(const Work& work) {
   constexpr uint64_t kAttemptCountMin = 20;  // fewer may all meet faults
   std::vector<std::string> reasons;
   for (const auto& [name, attempts] : work.checks) {
-    if (attempts.total() == 0) reasons.push_back("it has no " + printable(name));
+    if (attempts.total() == 0) reasons.push_back("while faults act, it has no " + printable(name));
     if (attempts.total() < kAttemptCountMin || 200 * attempts.good >= attempts.total()) continue;
     reasons.push_back(fmt::format(
-        "before healing, {} give {} {}", counted(attempts.total(), "request"),
+        "while faults act, {} give {} {}", counted(attempts.total(), "request"),
         attempts.good == 0 ? "no" : "only " + with_commas(attempts.good), printable(name)));
   }
   return reasons;

@@ -52,7 +52,8 @@ class Ends(CompiledTest):
         for end, wanted in [("echo panic: cannot save; exit 2", "ok"),
                             ("sleep 5; echo panic: No space left on device; exit 2", "ok"),
                             ("sleep 5; echo panic: no vote; exit 2", "process: a process crashes"),
-                            ("sleep 5; kill -ABRT $$", "process: a process crashes"),
+                            ("sleep 4; echo INFO no space left; sleep 1; kill -ABRT $$",
+                             "process: a process crashes"),
                             ("sleep 5; exit 1", "process: a process ends without a cause")]:
             with self.subTest(end):
                 self.shell(f"echo is up; {UNTIL_FULL}; {end}")
@@ -72,6 +73,14 @@ class Ends(CompiledTest):
             self.shell(f"echo is up; sleep 0.4; echo state: fail; sleep {pause}; echo FATAL no; "
                        "kill -ABRT $$", f'known: "a process ends without a cause: {words}"')
             text = self.sim("run", "--cluster", "cluster.txtpb", "--scenario", self.story("", 6000),
+                            codes=(1,))
+            self.assertEqual("sweeps set this aside" in text, is_known, text)
+
+    def test_the_line_for_an_exit_hides_no_defect_after_the_same_error(self):
+        for end, is_known in ("exit 1", True), ("kill -SEGV $$", False):
+            self.shell(f"echo is up; echo cannot load; {end}",
+                       'known: "process: a server does not start: cannot load"')
+            text = self.sim("run", "--cluster", "cluster.txtpb", "--scenario", "no-faults",
                             codes=(1,))
             self.assertEqual("sweeps set this aside" in text, is_known, text)
 

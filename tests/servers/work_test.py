@@ -101,7 +101,7 @@ class Requests(ToyTest):
                                    ("time.sleep(0.9)", 1, "a client fails: it has restarted"),
                                    ("sys.stdin.read()", 0, "no client reaches a node before"),
                                    ("while not select.select([0], [], [], 999)[0]: pass", 4,
-                                    "it has no messages from clients while faults act")]:
+                                    "while faults act, it has no messages from clients")]:
             with self.subTest(first):
                 self.python("serve(lambda *words: os.getpid())", 'model: "none" survives: [KILL]',
                             client=f"""
@@ -115,6 +115,22 @@ class Requests(ToyTest):
                                                 "duration_ms=500", code=code))
                 if code == 1:
                     self.check_sharing("cluster.txtpb", range(1, 5))
+
+    def test_work_before_the_first_fault_is_not_enough(self):
+        self.python("""
+            def answer(_, *words):
+                return "failed" if IS_RESTARTED and len(words) > 3 else transact(*words)
+            def transact(verb, key, *rest):
+                with open(key, "a+") as file:
+                    print(*rest[:verb == "append"], file=file, end=" ")
+                    file.seek(0)
+                    return "ok" if verb == "append" else f"[{file.read()}]" + " []" * len(rest[:1])
+            serve(answer)""", 'model: "list-append" survives: [KILL] '
+                    'request { text: "txn append a {unique}" } '
+                    'request { text: "txn read b read c" }')
+        self.assertIn("reading transactions on several keys\n", self.sweep(
+            "1..4", "--set", "workload.think_us_max=9000", "--set", "faults.rare_paths=0",
+            "--set", "faults.first_start=0", code=4))
 
     def test_what_the_model_never_gets_makes_merged_shards_vacuous(self):
         self.python("serve(register)", 'model: "register" request { text: "read {key}" }')

@@ -242,6 +242,12 @@ class DrivenClients final : public ProgramClients {
     programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
   }
 
+  // A written scenario may do all its work first, and let the final reads judge its faults.
+  bool is_among_faults(const ClientCall& call) const {
+    const bool is_random = programs_.env.params.faults().interval_ms() > 0;
+    return !call.follows_healing && (!is_random || findings_.follows_fault(findings_.end_of(call)));
+  }
+
   void count_requests(RunResult& result) {
     for (const RequestTemplate& one : model_->options().requests) {
       if (one.weight > 0)
@@ -253,7 +259,7 @@ class DrivenClients final : public ProgramClients {
                                    call.return_time, call.key,
                                    !call.is_read && call.status == Call::Status::kUnknown});
       }
-      if (!call.follows_healing) model_->count_checks(call, result.work.checks);
+      if (is_among_faults(call)) model_->count_checks(call, result.work.checks);
       if (call.client == prober()) continue;
       Attempts& attempts = result.work.requests[model_->kind_of(call.request)];
       ++(call.is_answered()                     ? attempts.good
@@ -273,7 +279,7 @@ class DrivenClients final : public ProgramClients {
       return findings_.report(*finding);
     }
     findings_.report(
-        {Oracle::kLiveness, "the healed nodes do not execute commands",
+        {Oracle::kLiveness, kNoService,
          fmt::format(
              "client {} is not served within {} ms (recovers_within_ms), although no fault "
              "is left. Its last attempt: {}{}",

@@ -75,7 +75,7 @@ class FreeClients final : public ProgramClients {
     if (!machine.is_running()) return on_exit(client);
     if (!ended_by_ || programs_.now() < *ended_by_) return;
     programs_.findings.report(
-        {Oracle::kLiveness, "a client does not finish",
+        {Oracle::kLiveness, kClientHangs,
          fmt::format("client {} still runs {} ms (recovers_within_ms) after the end of the faults "
                      "and of its input{}",
                      client, programs_.setup.recovers_within / ms(1), one.program->last_words())});
@@ -121,7 +121,7 @@ class FreeClients final : public ProgramClients {
 
   void count_contacts(Work& work) const {
     if (is_workload_ && contact_count() > 0) {
-      work.checks["messages from clients while faults act"].good = disturbed_count_;
+      work.checks["messages from clients"].good = disturbed_count_;
     } else if (!all_.empty()) {
       programs_.findings.remark("no client reaches a node before healing");
     }

@@ -29,6 +29,8 @@ inline constexpr const char* kValidHistory = "the history is valid";
 inline constexpr const char* kNoValidHistory = "the clients print no valid history";
 inline constexpr const char* kCheckFails = "the check program fails";
 inline constexpr const char* kClientFails = "a client fails";
+inline constexpr const char* kClientHangs = "a client does not finish";
+inline constexpr const char* kNoService = "the healed nodes do not execute commands";
 
 struct Finding {
   // How the verdict lists `calls` behind the message.
@@ -48,6 +50,8 @@ struct Finding {
   std::optional<size_t> shown_by = {};
   // By these, files of earlier releases know it. The first gives the id, which never changes.
   std::vector<std::string> former_clauses = {};
+  // The clause of another failure, whose `known` line must not hide this one by a former clause.
+  std::string lookalike = {};
   Cycle cycle = {};
   std::optional<Scene> scene = {};
 };

@@ -70,7 +70,9 @@ bool Findings::is_decided() const {
 
 void Findings::report(const Finding& finding) {
   if (const std::string name = admitted_as(finding); !name.empty())
-    return remark_once(fmt::format("the file admits '{}'", name));
+    return remark_once(fmt::format(
+        "the file admits '{}'{}", name,
+        name == name_of(finding.rival) ? ", but it may be a " + name_of(finding.anomaly) : ""));
   const bool is_known = !known_as(finding).empty();
   if (is_known && (finding.oracle == Oracle::kAssertion || finding.oracle == Oracle::kRule)) {
     if (!outlived_) outlived_ = finding;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "sim/plan/failure_id.h"
+#include "sim/replay/program_log.h"
 #include "sim/world/oracles.h"
 
 namespace tally::sim {
@@ -27,6 +28,8 @@ bool fits_any_end(Oracle oracle, std::string_view rule, const std::string& text)
   const std::string number = text.substr(text.find_last_not_of("0123456789") + 1);
   const std::string death = "dies of the signal " + number;
   if (number.size() > 3) return false;
+  const size_t at = text.find(rule);
+  if (says_only_that_it_fails(at == text.npos ? text : text.substr(at + rule.size()))) return true;
   return text.ends_with(death) || has_text(oracle, with_symptom(rule, death), text) ||
          has_text(oracle, with_symptom(rule, "exits with the code " + number), text);
 }
@@ -50,6 +53,9 @@ std::vector<std::string> aliases_of(const Finding& finding) {
 }
 
 bool is_known_as(const Finding& finding, const std::string& text) {
+  if (!finding.lookalike.empty() &&
+      text == fingerprint(Violation{finding.oracle, finding.lookalike, {}}))
+    return false;
   const auto has_it = [&](const std::string& clause) {
     return has_text(finding.oracle, clause, text);
   };
@@ -77,6 +83,8 @@ std::optional<std::string> class_hidden_by(const std::string& text) {
   if (std::ranges::any_of(description_of(kProcess).clauses, fits) ||
       fits_any_end(kClient, kClientFails, text))
     return "all such failures of a program, whatever their cause";
+  if (has_text(kLiveness, kNoService, text) || has_text(kLiveness, kClientHangs, text))
+    return "every outage, whatever its cause";
   if (has_text(kRule, kValidHistory, text) || has_text(kClient, kCheckFails, text) ||
       has_text(kClient, kNoValidHistory, text))
     return "all that the check of the history finds";

@@ -81,14 +81,19 @@ size_t begin_of_last_words(const PrintedLines& lines, VirtualTime at) {
 
 bool is_fatal(const RuntimeReport& report, const PrintedLines& lines, const Death& death,
               VirtualTime at) {
-  if (death.exit->code == 0 && death.own_signal == 0) return false;
   const Duration age = at - lines[std::min(report.end_line, lines.size()) - 1].at;
-  const bool has_its_code = report.exit_code != 0 && report.exit_code == death.exit->code;
-  if (report.needs_exit_code)
-    return (has_its_code || death.own_signal != 0) &&
-           at - lines[report.first_line].at <= kShutdownTime;
-  const bool is_last = report.end_line >= lines.size() && death.exit->code == 1;
-  return has_its_code || age <= (is_last ? kShutdownTime : kMoment);
+  const bool fails = death.exit->code != 0 || death.own_signal != 0;
+  const bool has_its_code = report.exit_code == death.exit->code;
+  const bool may_be_its_end = has_its_code || death.own_signal != 0;
+  const bool is_last = report.end_line >= lines.size();
+  using enum RuntimeReport::Proof;
+  switch (report.proof) {
+    case kOwnCode: return has_its_code || (fails && age <= kMoment);
+    case kCodeSoon: return may_be_its_end && at - lines[report.first_line].at <= kShutdownTime;
+    case kLastWords: return may_be_its_end && age <= (is_last ? kShutdownTime : kMoment);
+    case kAnyEnd: return (fails || (is_last && death.exit->signal == 0)) && age <= kMoment;
+  }
+  return false;
 }
 
 // One panic often causes another, so the first among the last words counts.
@@ -139,16 +144,19 @@ void add_part(std::string& symptom, const std::string& part) {
 // The last line of a failing program says why, unless it only takes leave after an error.
 std::string parting_words(const PrintedLines& lines, VirtualTime at) {
   std::string words;
+  bool is_in_summary = false;  // of a test runner, which has the reason further up
   const size_t begin = begin_of_last_words(lines, at);
   for (size_t line = lines.size(); line-- > begin;) {
     const std::string& text = lines[line].text;
     const bool is_history = text.starts_with('{') && text.find("process") != text.npos;
     if (is_history || (!words.empty() && lines.back().at - lines[line].at > ms(1))) break;
-    if (is_error_line(text)) {
+    if (says_only_that_it_fails(text)) {
+      is_in_summary = true;
+    } else if (is_error_line(text)) {
       add_part(words, LogQuote(text).symptom());
       break;
     }
-    if (words.empty() && !text.starts_with(' ')) words = LogQuote(text).symptom();
+    if (words.empty() && !text.starts_with(' ') && !is_in_summary) words = LogQuote(text).symptom();
   }
   return words;
 }
@@ -218,9 +226,6 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
     pass_on();
     return end;
   }
-  end.names_disk_error = std::ranges::any_of(lines, [&](const PrintedLine& line) {
-    return at - line.at <= kShutdownTime && has_any(line.text, kDiskErrors);
-  });
   if (signal == kAbortSignal) end.kind = Ending::Kind::kAbort;
   if (std::ranges::count(kFaultSignals, signal) > 0) end.kind = Ending::Kind::kDefect;
   if (signal != 0) {
@@ -243,6 +248,12 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
     add_part(end.symptom, quote_from(lines, *line).symptom());
     end.began_at = std::min(end.began_at, lines[*line].at);
   }
+  end.names_disk_error = std::ranges::any_of(lines, [&](const PrintedLine& one) {
+    const bool is_reason =
+        one.at >= end.began_at ||
+        (!end.is_crash() && at - one.at <= kShutdownTime && is_error_line(one.text));
+    return is_reason && has_any(one.text, kDiskErrors);
+  });
   if (end.is_crash() && has_any(end.message, kDefects)) end.kind = Ending::Kind::kDefect;
   if (!end.is_crash()) pass_on();
   if (end.symptom.empty()) end.symptom = parting_words(lines, at);

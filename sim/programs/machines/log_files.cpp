@@ -32,7 +32,10 @@ bool has_time_of_day(std::string_view line) {
 }
 
 bool begins_with_level(std::string_view line) {
-  return has_word_of(first_word_of(without_colours(line.substr(0, 40))),
+  const std::string head = without_colours(line.substr(0, 60));
+  const std::string after_tag =
+      head.starts_with('[') ? first_word_of(without_first_word(head)) : "";
+  return has_word_of(first_word_of(head) + " " + after_tag,
                      " level debug info notice warn warning error critical severe fatal panic ");
 }
 
@@ -49,6 +52,9 @@ bool LogFiles::is_log(const std::string& path) const {
       has_word_of(name, " wal aof journal data dat binlog oplog commit segment snapshot conf ");
   const bool is_named_log = has_word_of(path, " log logs logfile syslog ") ||
                             has_word_of(name, " out err stdout stderr errors messages ");
+  if (file.is_synced &&
+      (file.readers.contains(file.writer) || has_word_of(name, " wal aof journal binlog oplog ")))
+    return false;
   if (file.style == kPlain) return is_named_log && !is_data;
   return is_named_log ? file.style == kTimes || !file.readers.contains(file.writer)
                       : file.style == kTimes && !is_data;

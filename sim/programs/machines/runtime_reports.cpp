@@ -9,6 +9,7 @@
 namespace tally::sim {
 namespace {
 
+using Proof = RuntimeReport::Proof;
 using MaybeReport = std::optional<RuntimeReport>;
 
 std::string line_at(const PrintedLines& lines, size_t at) {
@@ -34,17 +35,18 @@ StackFrame printed_frame(const std::string& function, const std::string& line, b
 
 MaybeReport go_report_at(const PrintedLines& lines, size_t at) {
   constexpr size_t kLineCountMax = 300;
-  const std::string& head = lines[at].text;
+  std::string head = lines[at].text;
+  // The program may have left a line unfinished.
+  if (has_part(head, "panic: ") && head[0] != '\t' &&
+      (line_at(lines, at + 1).starts_with("[signal ") ||
+       line_at(lines, at + 2).starts_with("goroutine ")))
+    head.erase(0, head.find("panic: "));
   const bool is_panic = head.starts_with("panic: ");
   const bool is_signal = head.starts_with("SIG") && line_at(lines, at + 1).starts_with("PC=") &&
                          !head.starts_with("SIGQUIT");
   if (!is_panic && !is_signal && !head.starts_with("fatal error: ")) return std::nullopt;
-  RuntimeReport report{at,
-                       lines.size(),
-                       {head.substr(0, head.find(" [recovered"))},
-                       {},
-                       2,
-                       /*needs_exit_code=*/true};
+  RuntimeReport report{at, lines.size(),     {head.substr(0, head.find(" [recovered"))},
+                       {}, Proof::kCodeSoon, 2};
   std::string text;
   for (size_t i = at; i < std::min(lines.size(), at + kLineCountMax); ++i)
     text += lines[i].text + "\n";
@@ -58,8 +60,13 @@ MaybeReport go_report_at(const PrintedLines& lines, size_t at) {
 
 MaybeReport rust_report_at(const PrintedLines& lines, size_t at) {
   const std::string& head = lines[at].text;
-  if (!has_part(head, "thread '") || !has_part(head, " panicked at ")) return std::nullopt;
-  RuntimeReport report{at, at + 1, {head.substr(head.find("panicked at "))}, {}, 101};
+  if (!has_part(head, "panicked at ")) return std::nullopt;
+  RuntimeReport report{at,
+                       at + 1,
+                       {head.substr(head.find("panicked at "))},
+                       {},
+                       has_part(head, "thread '") ? Proof::kOwnCode : Proof::kCodeSoon,
+                       101};
   if (head.ends_with(':')) report.message.push_back(line_at(lines, report.end_line++));
   return report;
 }
@@ -72,7 +79,8 @@ MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
                        at + 1,
                        {part_between(head, "\" ")},
                        {"Java's thread " + thread, "as it throws"},
-                       thread == "main" ? 1 : 0};
+                       thread == "main" ? Proof::kOwnCode : Proof::kAnyEnd,
+                       1};
   for (size_t next = at + 1; next < report.end_line + 3; ++next) {  // a message may have more lines
     const std::string line = line_at(lines, next);
     if (line.starts_with("Exception in thread")) break;
@@ -96,7 +104,7 @@ MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
 MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
   if (!lines[at].text.ends_with("Traceback (most recent call last):")) return std::nullopt;
   const size_t margin = has_part(lines[at].text, "+ Exception Group") ? 4 : 0;
-  RuntimeReport report{at, at + 1, {}, {"Python", "as it raises"}};
+  RuntimeReport report{at, at + 1, {}, {"Python", "as it raises"}, Proof::kLastWords, 1};
   std::vector<StackFrame>& frames = report.stack.frames;
   while (report.message.empty()) {
     const std::string line = line_at(lines, report.end_line++).erase(0, margin);
@@ -110,6 +118,14 @@ MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
                                 file + ":" + part_between(line, ", line ", ","), is_library));
   }
   const std::string top = frames.empty() ? "" : frames.back().function;
+  if (top == "_bootstrap_inner") report.proof = Proof::kAnyEnd;
+  // A group says nothing but how many exceptions it has, so the first of these is added.
+  for (; margin > 0 && line_at(lines, report.end_line).starts_with("  "); ++report.end_line) {
+    const std::string inner = part_between(lines[report.end_line].text, "| ");
+    if (report.message.size() == 1 && !inner.empty() && inner[0] != ' ' &&
+        !has_part(inner, "Traceback"))
+      report.message.push_back(inner);
+  }
   const std::string next = line_at(lines, report.end_line + 1);
   const bool is_chained = next.starts_with("During handling of the above") ||
                           next.starts_with("The above exception was");
@@ -128,7 +144,11 @@ MaybeReport node_report_at(const PrintedLines& lines, size_t at) {
     return std::nullopt;
   size_t next = at + 3;
   while (next < lines.size() && lines[next].text.empty()) ++next;
-  RuntimeReport report{at, next + 1, {line_at(lines, next)}, {"JavaScript", "as it throws"}, 1};
+  RuntimeReport report{
+      at, next + 1, {line_at(lines, next)}, {"JavaScript", "as it throws"}, Proof::kOwnCode, 1};
+  if (const std::string reason = part_between(report.message[0], "rejected with the reason ", "]");
+      !reason.empty())
+    report.message = {"UnhandledPromiseRejection: " + reason};
   for (; next < lines.size() && !lines[next].text.starts_with("Node.js v"); ++next) {
     const std::string& line = lines[next].text;
     if (!line.starts_with("    at ") || (!report.stack.frames.empty() && next > report.end_line))
@@ -143,7 +163,7 @@ MaybeReport node_report_at(const PrintedLines& lines, size_t at) {
   }
   // Before version 17, no line ends the report.
   const bool is_old = !report.stack.frames.empty() && has_part(line_at(lines, at + 2), "^");
-  if (next >= lines.size()) report.exit_code = 0;
+  if (next >= lines.size()) report.proof = Proof::kLastWords;
   return next < lines.size() || is_old ? MaybeReport(report) : std::nullopt;
 }
 

@@ -21,10 +21,15 @@ struct RuntimeReport {
   size_t end_line = 0;
   std::vector<std::string> message = {};
   Stack stack = {};  // may have no frames
-  // The runtime ends the process with this code, however long that takes. 0 if it does not, or if
-  // programs print the same for an error that they have caught.
+  // When the report shows why a process has ended.
+  enum class Proof : uint8_t {
+    kOwnCode,    // if it ends with `exit_code`, however late, or fails at once
+    kCodeSoon,   // only if it soon ends with `exit_code`, because any program may print such lines
+    kLastWords,  // the same, and nothing but the end follows, because it may have been caught
+    kAnyEnd,     // if it ends at once, even with 0, as it does when its last thread has died
+  };
+  Proof proof = Proof::kOwnCode;
   int exit_code = 0;
-  bool needs_exit_code = false;  // because any program may print such a line
 };
 
 // In the order of the lines.

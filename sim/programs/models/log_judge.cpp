@@ -13,6 +13,8 @@
 namespace tally::sim {
 namespace {
 
+constexpr const char* kLostItem = "an item is lost";
+
 // Takes the answers for one key in the order in which they came, and compares each with what the
 // earlier ones have shown.
 class LogJudge {
@@ -58,15 +60,21 @@ class LogJudge {
 
   void find(const char* rule, const std::string& message, std::vector<size_t> calls,
             std::optional<size_t> write = {}, Harm anomaly = Harm::kOther) {
-    findings_.add(
-        {.oracle = Oracle::kLog,
-         .rule = rule,
-         .message = message,
-         .calls = std::move(calls),
-         .quotes = allows_old_reads_ ? Finding::Quotes::kWithNodes : Finding::Quotes::kPlain,
-         .anomaly = anomaly,
-         .write = write,
-         .shown_by = judged_});
+    Finding finding{
+        .oracle = Oracle::kLog,
+        .rule = rule,
+        .message = message,
+        .calls = std::move(calls),
+        .quotes = allows_old_reads_ ? Finding::Quotes::kWithNodes : Finding::Quotes::kPlain,
+        .anomaly = anomaly,
+        .write = write,
+        .shown_by = judged_};
+    if (anomaly == Harm::kLostWrite && finding.rule != kLostItem && !allows_old_reads_) {
+      finding.message = fmt::format("{} never comes back, and {}: {}",
+                                    all_[write.value()].arguments[0], rule, message);
+      finding.former_clauses = {std::exchange(finding.rule, kLostItem)};
+    }
+    findings_.add(std::move(finding));
   }
 
   void see(const LogItem& item, size_t index) {
@@ -147,7 +155,7 @@ class LogJudge {
       }
       const auto last = last_read_of_.find(item.value);
       if (last == last_read_of_.end() || last->second < read) {
-        find("an item is lost", text_of(item) + " is missing in a later read, and never comes back",
+        find(kLostItem, text_of(item) + " is missing in a later read, and never comes back",
              {appends_[item.value][0], by, read}, appends_[item.value][0], Harm::kLostWrite);
       } else {
         find("a read is stale", text_of(item) + " is missing in a later read, but comes back",

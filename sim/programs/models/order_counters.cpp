@@ -242,14 +242,14 @@ class CounterNamer {
     return named(Harm::kNeverWritten, "which the adds before cannot give", {wrong});
   }
 
-  bool is_beyond_all_adds(size_t wrong) const {
+  bool is_beyond_all_adds(size_t wrong, int times = 1) const {
     Amount least = 0;
     Amount most = 0;
     for (const size_t index : key_) {
       if (index == wrong || all_[index].status == Operation::Status::kFailed ||
           precedes(wrong, index))
         continue;
-      (all_[index].delta < 0 ? least : most) += all_[index].delta;
+      (all_[index].delta < 0 ? least : most) += times * Amount{all_[index].delta};
     }
     return seen_by(wrong) < least || seen_by(wrong) > most;
   }
@@ -259,9 +259,7 @@ class CounterNamer {
     for (const size_t index : answers_) {
       if (index == answer || precedes(index, answer) || precedes(answer, index)) continue;
       if (adds(index)) open_.push_back(index);
-      // After a repetition, all values are too high.
-      const bool may_be_beyond = upward(seen_by(index)) >= 0 && is_beyond_all_adds(answer);
-      if (all_[index].has_value && !may_be_beyond && is_beyond_all_adds(index))
+      if (all_[index].has_value && is_beyond_all_adds(index, /*times=*/2))
         found_.add(as_invention(index));
     }
     std::erase_if(answers_, [&](size_t index) { return !precedes(answer, index); });

@@ -112,12 +112,19 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
                                   : "on " + name_ + ", " + end.program;
   const std::string words =
       end.message.empty() ? program_.log().last_words(end.began_at) : ". It says: " + end.message;
+  // A defect is not the exit that its program may have meant after an error.
+  const bool is_error_its_own =
+      !end.message.empty() &&
+      program_.last_complaint().find(end.message.substr(0, 16)) != std::string::npos;
+  const bool has_lookalike = end.kind == Ending::Kind::kDefect && !is_error_its_own &&
+                             !program_.console_log().symptom(end.began_at).empty();
   programs_.findings.report(
       {.oracle = Oracle::kProcess,
        .rule = kCrashRule,
        .message = fmt::format("{} {}, {}{}", subject, end.how, crash.when, words),
        .symptom = with_first_line(end.symptom),
        .former_clauses = former_clauses(crash, breaks_exit_rule),
+       .lookalike = has_lookalike ? with_symptom(crash.exit_rule, program_.symptom()) : "",
        .scene = end.scene});
 }
 

@@ -31,6 +31,14 @@ TEST(Endings, AreClassifiedByTheirStatusAndLastWords) {
       {string("fatal error: concurrent map writes") + kGoStack, {2}, kDefect},
       {string("http: panic serving") + kGoStack, {2}, kExit},
       {string("panic: recovered") + kGoStack + "~bye\n", {1}, kExit},
+      {string("loading...panic: no room") + kGoStack, {2}, kAbort, "panic no room: in main.stop"},
+      {"ERROR panicked at a.rs:7:9:\nno room\n", {101}, kAbort},
+      {"Exception in thread \"last\" java.lang.Error: no\n\tat A.run(A.java:4)\n", {0}, kAbort},
+      {string(kTraceback) + "<module>\nOSError: caught\n", {3}, kExit},
+      {"AssertionError: a gap\n\nRan 2 tests\n\nFAILED (failures=1)\n",
+       {1},
+       kExit,
+       "AssertionError a gap"},
       {"fatal error: no such flag\n", {2}, kExit},
       {"thread 'main' panicked at src/a.rs:7:9:\nno room\n~",
        {101},
@@ -83,8 +91,12 @@ TEST(Endings, AreClassifiedByTheirStatusAndLastWords) {
       at += ms(byte == '~' ? 200 : 0);
       if (byte != '~') endings.add(7, at, {&byte, 1});
     }
-    const Ending end = endings.classify(
-        {.pid = 7, .own_signal = one.exit.signal, .program = "db", .exit = one.exit}, at);
+    const Ending end = endings.classify({.pid = 7,
+                                         .own_signal = one.exit.signal,
+                                         .program = "db",
+                                         .exit = one.exit,
+                                         .ends_program = true},
+                                        at);
     EXPECT_EQ(end.kind, one.kind) << one.output;
     EXPECT_EQ(end.symptom, one.symptom != nullptr ? one.symptom : end.symptom);
   }
@@ -105,6 +117,8 @@ TEST(LogFiles, AreToldFromData) {
                {"/data/store.log", "put k FATAL\n", false, kSync},
                {"/data/store.log", "put k FATAL\n", false, kRead},
                {"/data/wal.log", "put k FATAL\n", false},
+               {"/data/wal.log", "12:00:01 put k FATAL\n", false, kSync},
+               {"/data/data-node.log", "[main] FATAL no quorum\n", true},
                {"/data/000003.log", "put k FATAL\n", false},
                {"/data/raft.log", "\x01\x02 FATAL\n", false},
                {"/data/appendonly.aof", "FATAL\n", false},

@@ -77,6 +77,8 @@ TEST(Models, NameWhatTheHistoryProves) {
       {"counter", "add k 5 = 5; get k = 77", "value never written"},
       {"counter", "add k 5 = 5; add k -5 = 0; get k = 5", kNoOrder},
       {"mutex", "acquire k = true; acquire k = true", kNoOrder},
+      {"log", "append k a = 1; append k b = 1; read k = 1=b", "an item is lost", "a never"},
+      {"log", "append k a = 1; append k b = 1; read k = 1=a 1=b", "two items have one position"},
       {"watch", "put k a = 1; put k b = 2; get k = a", "lost write"},
       {"watch", "put k a = 1; put k b = 2; get k = a; get k = b", "stale read"},
       {"watch", "put k a = 1; put k b = 2; watch 1 = 2:k=b", "it skips its first event"},
@@ -163,7 +165,8 @@ TEST(Models, AKnownLineMustNameACause) {
   for (const char* text :
        {"linearizability", "no order explains", "watch", "isolation: ", "a process crashes",
         "does not start again", "process: a server does not start: exits with the code 1",
-        "db dies of the signal 11", "client: a client fails", "the history is valid"})
+        "db dies of the signal 11", "client: a client fails", "the history is valid", "panic",
+        "process: a server prints a failure: FATAL", "do not execute commands"})
     EXPECT_TRUE(class_hidden_by(text)) << text;
   for (const char* text : {"lost write", "log: an item is lost", "signal 11: in f",
                            "a client fails: the sum is wrong", "assertion: it grows", "E12"})
