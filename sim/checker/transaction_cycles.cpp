@@ -33,7 +33,7 @@ CycleClass class_of_cycle(const Dependencies& cycle) {
 
 // A session's order is transitive, so a cycle need not show what the client did in between.
 Dependencies with_sessions_joined(Dependencies cycle) {
-  std::ranges::rotate(cycle, std::ranges::find_if_not(cycle, &Dependency::is_session));
+  std::rotate(cycle.begin(), std::ranges::find_if_not(cycle, &Dependency::is_session), cycle.end());
   Dependencies joined;
   for (const Dependency& one : cycle) {
     if (one.is_session() && joined.back().is_session()) {

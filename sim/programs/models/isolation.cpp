@@ -45,8 +45,14 @@ class LostAppends {
  public:
   LostAppends(const TransactionHistory& history, const CallHistory& calls)
       : history_(history), calls_(calls) {
+    std::map<uint64_t, int64_t> free_at;  // by client
     for (size_t index = 0; index < history.all.size(); ++index) {
-      for (const Transaction::Step& step : history.all[index].steps) add(index, step);
+      const Transaction& one = history.all[index];
+      const bool has_begin =
+          one.invoke_time != Transaction::kUnknownBegin || !free_at.contains(one.client);
+      for (const Transaction::Step& step : one.steps)
+        add(index, has_begin ? one.invoke_time : free_at[one.client], step);
+      if (one.is_ok()) free_at[one.client] = std::min(one.return_time, INT64_MAX - 1) + 1;
     }
   }
 
@@ -101,18 +107,18 @@ class LostAppends {
     bool shows_after_healing = false;
   };
 
-  void add(size_t index, const Transaction::Step& step) {
+  void add(size_t index, int64_t begin, const Transaction::Step& step) {
     const Transaction& one = history_.all[index];
     if (step.is_append && one.status != Call::Status::kFailed)
       items_[{step.key, step.item}].sender = index;
     if (!one.is_ok()) return;
-    if (!step.is_append) reads_[step.key].emplace(one.invoke_time, index);
+    if (!step.is_append) reads_[step.key].emplace(begin, index);
     for (const uint32_t value : step.is_append ? std::vector{step.item} : step.list) {
       Item& item = items_[{step.key, value}];
       if (!item.known_by || one.return_time < history_.all[*item.known_by].return_time)
         item.known_by = index;
       if (item.sender == index) continue;
-      item.last_shown_at = std::max(item.last_shown_at, one.invoke_time);
+      item.last_shown_at = std::max(item.last_shown_at, begin);
       item.shows_after_healing |= calls_[index].follows_healing;
     }
   }

@@ -143,6 +143,14 @@ class ListAppendModel final : public Model {
                                [](const ListStep& one) { return !one.item; });
   }
 
+  // As in Jepsen, a session ends with its program, and with an unknown outcome.
+  void on_send(size_t session, uint64_t end_count, ClientCall& /*call*/) override {
+    sessions_.push_back(uint64_t{session} << 32 | (end_count + unknown_counts_[session]));
+  }
+  void on_end(size_t session, size_t /*index*/, const ClientCall& call) override {
+    if (call.status == Call::Status::kUnknown) ++unknown_counts_[session];
+  }
+
   std::optional<std::string> expected_instead(const ClientCall& call, const std::string& answer,
                                               const std::string* letters) const override {
     std::vector<ListStep> steps = list_steps_in(call.request);
@@ -204,11 +212,20 @@ class ListAppendModel final : public Model {
   }
 
   Checked check(const CallHistory& history, const Circumstances& circumstances) const override {
-    return check_transactions(transactions_of(history), history, options(), circumstances);
+    TransactionHistory transactions = transactions_of(history);
+    if (without_sessions(options().isolation) != options().isolation) {
+      for (size_t index = 0; index < history.size(); ++index)
+        transactions.all[index].client = sessions_.at(index);
+    }
+    return check_transactions(std::move(transactions), history, options(), circumstances);
   }
   void count_checks(const ClientCall& call, AttemptsByName& checks) const override {
     count_transaction(transactions_of({call}).all[0], checks);
   }
+
+ private:
+  std::vector<uint64_t> sessions_;  // of each call
+  std::map<size_t, uint64_t> unknown_counts_;
 };
 
 }  // namespace

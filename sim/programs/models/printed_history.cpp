@@ -103,8 +103,12 @@ PrintedHistory::Reading PrintedHistory::check(const Model& model, VirtualTime he
     const auto [first, last] = read.source.lines.at(index);
     calls[index].invoke_time = time_of(first).time_since_epoch().count();
     calls[index].return_time = time_of(last).time_since_epoch().count();
-    // A client that prints both lines at once may have held them back.
-    calls[index].follows_healing = time_of(first) >= healed_at && time_of(first) < time_of(last);
+    // If a client prints both lines at once, it may have sent a write long before.
+    const bool only_reads =
+        read.kind == ModelKind::kListAppend &&
+        std::ranges::none_of(read.transactions.all[index].steps, &Transaction::Step::is_append);
+    calls[index].follows_healing =
+        time_of(first) >= healed_at && (only_reads || time_of(first) < time_of(last));
   }
 
   CheckResult& result = judged.result;

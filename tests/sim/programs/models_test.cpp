@@ -10,6 +10,7 @@
 
 #include "sim/checker/transactions.h"
 #include "sim/programs/findings/names.h"
+#include "sim/programs/models/printed_history.h"
 #include "sim/replay/work_table.h"
 #include "tests/sim/programs/histories.h"
 
@@ -158,6 +159,43 @@ TEST(Models, NoLevelAllowsALostAppend) {
     EXPECT_EQ(name("txn append k 1 = unknown; heal; txn read k = []"), "ok") << level;
     EXPECT_NE(name("txn append k 1 = ok; heal; txn read k = []; txn read k = [1]"), "lost write")
         << level;
+  }
+}
+
+TEST(Models, ASessionEndsWithAnUnknownOutcome) {
+  for (const auto& [outcome, name] : {std::pair("failed", "G-single-process"), {"unknown", "ok"}}) {
+    const std::string script =
+        fmt::format("txn append k 1 = ok; txn read j = {}; txn read k = []", outcome);
+    EXPECT_EQ(last_part_of(violation_in("list-append", script, {}, 0,
+                                        {.isolation = Isolation::kSessionSnapshot})),
+              name);
+  }
+}
+
+// The second operation is printed after healing.
+TEST(Models, NameWhatFreeClientsPrint) {
+  const NamedHistory cases[] = {
+      {"list-append", "{:type :ok :value [[:append 1 7]]};{:type :ok :value [[:r 1 []]]}",
+       "lost write"},
+      {"counter",
+       "{:process 0 :type :invoke :f :add :value 2} {:process 0 :type :ok :f :add :value "
+       "2};{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 4}",
+       "applied twice"},
+      {"set",
+       "{:process 0 :type :invoke :f :add :value 2} {:process 0 :type :ok :f :add :value "
+       "2};{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value []}",
+       "lost write"}};
+  for (const NamedHistory& one : cases) {
+    const std::string_view text = one.script;
+    PrintedHistory printed;
+    printed.add(VirtualTime(ms(1)), text.substr(0, text.find(';')));
+    printed.add(VirtualTime(ms(9)), text.substr(text.find(';') + 1));
+    const auto model = model_called(one.model, {.clients = ModelOptions::Clients::kFree,
+                                                .isolation = Isolation::kSerializable});
+    const std::vector<Finding> findings =
+        printed.check(*model, VirtualTime(ms(5)), {true}).checked.findings;
+    ASSERT_EQ(findings.size(), 1U) << text;
+    EXPECT_EQ(name_of(findings[0].anomaly), one.name) << findings[0].message;
   }
 }
 
