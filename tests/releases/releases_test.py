@@ -226,7 +226,7 @@ def test_capsules_and_scenarios_of_cluster_files_run():
                 pathlib.Path(folder) / "story.txtpb")
         # The run of a seed may change, and a write is lost only if it comes before the kill.
         replayed = last_result("replay", home / "forgets.capsule")
-        expect(replayed["fingerprint"] in (replayed["recorded"], "ok"), replayed)
+        expect(replayed["outcome"] == "reproduced" or replayed["fingerprint"] == "ok", replayed)
         result = last_result("run", "--scenario", home / "forgets-shrunken.txtpb")
         expect(result["verdict"] == "ok" or result["violation"]["oracle"] == "expectation", result)
 

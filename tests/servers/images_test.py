@@ -55,18 +55,18 @@ class ImageTest(ContainerTest):
 
     def test_only_the_volumes_survive(self):
         self.image(BASE, {"disk/seed": {"content": "s\n", "uid": 70}, "opt/a": "a\n", "opt/b": "",
-                          "var/logs": link("/logs")},
+                          "var/spool": link("/spool")},
                    Volumes={"/disk": {}, "/disk/in": {}, "/run": {}})
         lines = self.script("""
-            echo $(cat /opt/a /disk/seed /logs/a /tmp/a 2>&-; ls /opt; stat -c %u /disk/seed)
-            for file in /opt/a /disk/seed /logs/a /tmp/a; do echo + >>$file; done
-            rm /opt/b; sync /disk/seed /logs/a /opt/a; echo unsynced >/logs/b""",
-                            'data: "/var/logs"', faults=fault("KILL", 500) + fault("CRASH", 1000))
+            echo $(cat /opt/a /disk/seed /spool/a /tmp/a 2>&-; ls /opt; stat -c %u /disk/seed)
+            for file in /opt/a /disk/seed /spool/a /tmp/a; do echo + >>$file; done
+            rm /opt/b; sync /disk/seed /spool/a /opt/a; echo unsynced >/spool/b""",
+                            'data: "/var/spool"', faults=fault("KILL", 500) + fault("CRASH", 1000))
         self.assertEqual(lines, ["a s a b 70", "a s + + a b 70", "a s + + + + a b 70"])
         self.assertRegex(self.trace("--files", "files"),
-                         "(?s)fresh root lacks /opt/a, which it has synced.*power loss.*/logs/b"
+                         "(?s)fresh root lacks /opt/a, which it has synced.*power loss.*/spool/b"
                          ".*remark: a server syncs files outside.*a VOLUME is lost at each start")
-        self.assertEqual((self.folder / "files/n1/logs/a").read_text(), "+\n" * 3)
+        self.assertEqual((self.folder / "files/n1/spool/a").read_text(), "+\n" * 3)
         self.assertEqual(self.script("echo $(cat /disk/seed); echo + >>/disk/seed; sync", count=3,
                                      top='model: "none" also_survives: WIPE',
                                      faults=fault("WIPE", 500)), ["s", "s"])
@@ -109,7 +109,7 @@ class ImageTest(ContainerTest):
 
     def test_an_upgrade_changes_the_image_of_all_commands(self):
         for name in "old", "new":
-            server = f'#!/bin/sh\necho {name} >>/disk/log; echo $(cat /disk/log) "$@"; sleep 1000'
+            server = f'#!/bin/sh\necho {name} >>/disk/all; echo $(cat /disk/all) "$@"; sleep 1000'
             self.image(BASE, {f"{name}/serve": server, f"{name}/ask": f"#!/bin/sh\necho {name}"},
                        name=name + ".tar", Entrypoint=["serve"], Env=[f"PATH=/{name}:/bin"])
         faults = fault("UPGRADE", 500, more="period_ms: 10") + "".join(

@@ -55,7 +55,7 @@ class ServersTest(ClusterTest):
         if "3.4.23" not in subprocess.check_output(["etcd", "--version"], text=True):
             self.skipTest("the scenario is written for etcd 3.4.23")
         output = self.sim("run", "--scenario", EXAMPLES / "etcd/stale-read.txtpb")
-        self.assertIn("read → 1", output)
+        self.assertIn('read k0 → "1"', output)
 
     def test_nats(self):
         self.check_lossy_server("nats/cluster")

@@ -108,6 +108,7 @@ class Requests(ToyTest):
                     import select
                     {first}
                     seen = {{time.sleep(0.05) or ask(NODE, "pid") for _ in range(8)}}
+                    sys.stdin.read()
                     sys.exit("it has restarted" if len(seen - {{"unknown"}}) > 1 else 0)""")
                 file = self.folder / "cluster.txtpb"
                 file.write_text(file.read_text().replace("clients {", "clients { free: true"))

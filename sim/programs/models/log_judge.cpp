@@ -120,8 +120,7 @@ class LogJudge {
   // The position of a lost item is given anew.
   Harm harm_to(const LogItem& item) const {
     const auto last = last_read_of_.find(item.value);
-    const bool is_gone = reads_.lower_bound(judged_) != reads_.end() &&
-                         (last == last_read_of_.end() || last->second < judged_);
+    const bool is_gone = last == last_read_of_.end() || last->second < judged_;
     return is_gone ? Harm::kLostWrite : Harm::kOther;
   }
 

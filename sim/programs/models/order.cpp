@@ -51,17 +51,26 @@ Finding wrong_answer(Harm anomaly, const std::string& key, const std::string& te
           .shown_by = shown_by};
 }
 
-Checked name_disorder(const CheckResult& result, CallHistory calls, const SequentialModel& model,
-                      const CallHistory& history) {
+Checked name_disorder(const CheckResult& result, const CallHistory& calls,
+                      const SequentialModel& model, const CallHistory& history) {
   if (result.verdict != CheckResult::Verdict::kViolation || &model == &mutex_model())
     return unnamed(result);
+  constexpr size_t kRefutedMax = 20;
   Instances found(history);
-  for (const auto& [name, key] : positions_by_key(history)) {
-    &model == &queue_model() ? name_wrong_items(key, calls, found)
-                             : name_wrong_values(model, key, calls, found);
+  Checked rest;
+  for (std::set<size_t> refuted; refuted.size() < kRefutedMax;) {
+    CallHistory left = calls;
+    for (const auto& [name, key] : positions_by_key(history)) {
+      &model == &queue_model() ? name_wrong_items(key, left, found)
+                               : name_wrong_values(model, key, refuted, left, found);
+    }
+    const CheckResult again = check_order_of(left, model);
+    rest = unnamed(again);
+    if (rest.findings.empty() || again.culprits.empty() ||
+        !refuted.insert(again.culprits.back()).second)
+      break;
   }
   if (found.all().empty()) return unnamed(result);
-  const Checked rest = unnamed(check_order_of(calls, model));
   for (const Finding& one : rest.findings) {
     found.add({.oracle = one.oracle,
                .rule = one.rule,

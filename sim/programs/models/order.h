@@ -14,17 +14,18 @@ namespace tally::sim {
 
 // `result` is what the checker says of the second argument. `history` has the same calls, with the
 // times of the run.
-Checked name_disorder(const CheckResult& result, CallHistory calls, const SequentialModel& model,
-                      const CallHistory& history);
+Checked name_disorder(const CheckResult& result, const CallHistory& calls,
+                      const SequentialModel& model, const CallHistory& history);
 Checked name_disorder(const CheckResult& result, const History& counters,
                       const CallHistory& history);
 
 // ---- For one key, whose calls have the positions `key`
 
 // These two change `calls` so that they no longer show what is named.
-// For registers, maps and sets (order_values.cpp).
+// For registers, maps and sets (order_values.cpp). No write without an answer explains the
+// answers in `refuted`, as the checker has found.
 void name_wrong_values(const SequentialModel& model, const std::vector<size_t>& key,
-                       CallHistory& calls, Instances& found);
+                       const std::set<size_t>& refuted, CallHistory& calls, Instances& found);
 void name_wrong_items(const std::vector<size_t>& key, CallHistory& calls,
                       Instances& found);  // order_queues.cpp
 // Also adds what it cannot name. Returns false if it gives up (order_counters.cpp).

@@ -31,6 +31,10 @@ class QueueNamer {
       if (calls_[index].answer() != "nil") take(index);
     }
     for (const size_t index : answers_) find_passed_over(index);
+    // Where items are lost, nobody can tell which of two equal ones has stayed.
+    for (const auto& [value, item] : items_) {
+      if (!taken_out_.empty() && item.senders.size() > 1) take_out(item);
+    }
     for (const auto& [index, status] : taken_out_) {
       calls_[index].status = status;
       calls_[index].result.reset();

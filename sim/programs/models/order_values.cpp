@@ -29,11 +29,12 @@ struct View {
 
 class ValueNamer {
  public:
-  ValueNamer(const SequentialModel& model, const std::vector<size_t>& key, CallHistory& calls,
-             Instances& found)
+  ValueNamer(const SequentialModel& model, const std::vector<size_t>& key,
+             const std::set<size_t>& refuted, CallHistory& calls, Instances& found)
       : is_set_(&model == &set_model()),
         first_base_(model.initial_state()),
         key_(key),
+        refuted_(refuted),
         calls_(calls),
         found_(found) {}
 
@@ -78,6 +79,7 @@ class ValueNamer {
     (adds(call) ? items_ : bases_)[call.arguments.back()].senders.push_back(index);
     lengths_.insert(call.arguments.back().size());
     done_at_[index] = call.is_answered() ? end_of(index) : INT64_MAX;
+    if (!adds(call)) first_put_at_ = std::min(first_put_at_, done_at_[index]);
   }
 
   // Returns false if the values do not tell which writes have made them.
@@ -112,8 +114,12 @@ class ValueNamer {
       for (const size_t length : lengths_) {
         if (ways[at] == 0 || length == 0 || at + length > text.size()) continue;
         const std::string part = text.substr(at, length);
-        if (at == 0 && bases_.contains(part)) ++ways[length];
-        if (!items_.contains(part)) continue;
+        // A text may be both put and appended. But after a put, no append comes first any more.
+        const bool is_item = items_.contains(part);
+        const bool is_base = at == 0 && bases_.contains(part) &&
+                             (!is_item || !senders_before(bases_.at(part), view.call).empty());
+        if (is_base) ++ways[length];
+        if (!is_item || (is_base && first_put_at_ < begin_of(view.call))) continue;
         ways[at + length] = std::min(2, ways[at + length] + ways[at]);
         item_before[at + length] = length;
       }
@@ -149,6 +155,10 @@ class ValueNamer {
       if (!view.allows(value)) continue;
       for (const size_t sender : senders_before(written, view.call)) sources.push_back(sender);
     }
+    const auto is_open = [&](size_t source) { return done_at_[source] == INT64_MAX; };
+    if (refuted_.contains(view.call) &&
+        (view.allows(first_base_) || !std::ranges::all_of(sources, is_open)))
+      std::erase_if(sources, is_open);
     const size_t source_count = sources.size() + (view.allows(first_base_) ? 1 : 0);
     if (source_count == 0) {
       if (view.is_other) return;
@@ -212,16 +222,27 @@ class ValueNamer {
       if (!written.known_by || end_of(*written.known_by) >= begin_of(view.call) ||
           shown.contains(item))
         continue;
-      const bool is_unique = written.senders.size() == 1;
-      const auto follows_base = [&](size_t sender) { return based_at < begin_of(sender); };
-      if (!std::ranges::all_of(written.senders, follows_base) &&
-          !(is_unique && written.base == view.base && is_unique_base(view.base)))
-        continue;
+      const std::optional<size_t> proof = proof_of_presence(written, view, based_at);
+      if (!proof) continue;
       written.is_named = true;
       const bool lasts =
           views_.at(*last_read_).base == view.base && written.last_shown_at < begin_of(*last_read_);
-      name_missing(item, written, *written.known_by, view.call, lasts);
+      name_missing(item, written, *proof, view.call, lasts);
     }
+  }
+
+  // Returns an earlier answer which shows that a known item was added to the base of `view`.
+  std::optional<size_t> proof_of_presence(const Written& item, const View& view,
+                                          int64_t based_at) const {
+    const auto follows_base = [&](size_t sender) { return based_at < begin_of(sender); };
+    if (std::ranges::all_of(item.senders, follows_base) ||
+        (item.base == view.base && item.senders.size() == 1 && is_unique_base(view.base)))
+      return item.known_by;
+    for (const size_t sender : item.senders) {
+      if (follows_base(sender) && calls_[sender].is_answered_before(calls_[view.call]))
+        return sender;
+    }
+    return std::nullopt;
   }
 
   bool is_unique_base(const std::string& base) const {
@@ -301,6 +322,7 @@ class ValueNamer {
   const bool is_set_;
   const std::string first_base_;
   const std::vector<size_t>& key_;
+  const std::set<size_t>& refuted_;
   CallHistory& calls_;
   Instances& found_;
   const std::string name_ = calls_[key_.front()].key;
@@ -311,6 +333,7 @@ class ValueNamer {
   std::map<size_t, int64_t> done_at_;  // for each write, a time after which it cannot take effect
   std::map<size_t, View> views_;
   std::optional<size_t> last_read_;
+  int64_t first_put_at_ = INT64_MAX;
   std::vector<View> states_;         // what the right answers show, in the order of their ends
   std::map<size_t, View> outdated_;  // for a call that has seen an old base, a newer one
   std::set<size_t> wrong_;           // those calls, and the ones whose base nobody has written
@@ -319,8 +342,8 @@ class ValueNamer {
 }  // namespace
 
 void name_wrong_values(const SequentialModel& model, const std::vector<size_t>& key,
-                       CallHistory& calls, Instances& found) {
-  ValueNamer(model, key, calls, found).run();
+                       const std::set<size_t>& refuted, CallHistory& calls, Instances& found) {
+  ValueNamer(model, key, refuted, calls, found).run();
 }
 
 }  // namespace tally::sim
