@@ -31,12 +31,6 @@ bool is_among(std::string_view word, std::string_view list) {
 
 bool is_letter(char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z'); }
 
-std::string lower_case_of(std::string_view word) {
-  std::string lower(word);
-  for (char& c : lower) c = is_letter(c) ? static_cast<char>(c | 0x20) : c;
-  return lower;
-}
-
 // A path, an address or a quoted name is one word. Each word has a letter.
 std::vector<std::string_view> words_of_line(std::string_view line) {
   std::vector<std::string_view> words;
@@ -99,6 +93,12 @@ std::string shape_of(std::string_view line, bool keeps_quoted) {
 
 }  // namespace
 
+std::string in_small_letters(std::string_view text) {
+  std::string small(text);
+  for (char& c : small) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  return small;
+}
+
 // A colour code is ESC, "[", numbers, and "m". gcc adds one that ends in "K", and tput "ESC ( B".
 std::string without_colours(std::string_view line) {
   std::string plain;
@@ -126,7 +126,7 @@ bool is_error_line(std::string_view line) {
         word.find_first_not_of(kDigitCharacters, 1) == word.npos) {
       word = word.substr(0, 1);
     }
-    const std::string lower = lower_case_of(word);
+    const std::string lower = in_small_letters(word);
     // Some loggers write only the first letter of the level.
     if (is_among(lower, kCalmWords) || is_among(word, " D I N W ")) return false;
     if (is_among(lower, kErrorWords) || is_among(word, " E F ")) return true;
@@ -138,7 +138,7 @@ bool is_error_line(std::string_view line) {
 
 bool is_fatal_line(std::string_view line) {
   const auto is_fatal = [&](std::string_view word) {
-    const std::string lower = lower_case_of(word);
+    const std::string lower = in_small_letters(word);
     const bool is_of_glog = word.data() == line.data() && word.size() >= 5 && word[0] == 'F' &&
                             word.find_first_not_of(kDigitCharacters, 1) == word.npos;
     return is_of_glog || is_among(lower, " fatal ftl panic panicked emerg emer assert assertion ");
@@ -151,7 +151,7 @@ bool is_fatal_line(std::string_view line) {
 bool says_only_that_it_fails(std::string_view line) {
   const std::vector<std::string_view> words = words_of_line(line);
   return !words.empty() && std::ranges::all_of(words, [](std::string_view word) {
-    return is_among(lower_case_of(word),
+    return is_among(in_small_letters(word),
                     " error errors err fatal panic panicked critical exception assertion abort "
                     "aborted aborting exiting fail failed failure failures ");
   });

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "sim/programs/models/words.h"
+#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 namespace {

@@ -5,13 +5,14 @@
 namespace tally::sim {
 
 int64_t broken_at_ns(const Finding& finding, const CallHistory& history) {
-  std::optional<int64_t> last;
+  // A request without an answer shows nothing, so its end counts only if there is no other.
+  std::optional<std::pair<bool, int64_t>> last;
   for (const size_t index : finding.shown_by ? std::vector{*finding.shown_by} : finding.calls) {
-    // A request without an answer shows nothing, however long its client has waited.
-    if (history[index].status != Call::Status::kUnknown)
-      last = std::max(last, history[index].return_time);
+    const ClientCall& call = history[index];
+    last = std::max(last, std::optional(std::pair(call.status != Call::Status::kUnknown,
+                                                  call.return_time.value_or(INT64_MAX))));
   }
-  return last.value_or(INT64_MAX);
+  return last ? last->second : INT64_MAX;
 }
 
 bool harms_late_write(const Finding& finding, const CallHistory& history) {

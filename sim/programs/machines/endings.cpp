@@ -9,7 +9,6 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/plan/failure_id.h"
-#include "sim/programs/models/words.h"
 #include "sim/replay/program_log.h"
 
 namespace tally::sim {

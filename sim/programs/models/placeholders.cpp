@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "sim/programs/models/words.h"
+#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 namespace {

@@ -21,12 +21,6 @@ std::vector<std::string> words_in(const std::string& text) {
   return {std::istream_iterator<std::string>(stream), {}};
 }
 
-std::string in_small_letters(std::string_view text) {
-  std::string small(text);
-  for (char& c : small) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  return small;
-}
-
 std::string first_word_of(std::string_view text) {
   return std::string(trimmed(text).substr(0, trimmed(text).find(' ')));
 }

@@ -152,6 +152,17 @@ TEST(Models, AnAdmissionJudgesEachInstanceByItsOwnTime) {
         << one.script;
 }
 
+TEST(Models, ALaterFaultAdmitsNoRuleAboutUnansweredRequests) {
+  const CallHistory history = history_from(*model_called("none"), "pay 1 = unknown");
+  const Allowances allowances{{{"a rule", {}}}};
+  for (const int64_t kill_ms : {5, 50}) {
+    const Findings findings(allowances, history, [&] {
+      return Findings::FaultTimes{{KILL, VirtualTime(ms(kill_ms))}};
+    });
+    EXPECT_EQ(findings.is_admitted({Oracle::kRule, "a rule", "", {0}}), kill_ms == 5);
+  }
+}
+
 TEST(Models, NoLevelAllowsALostAppend) {
   for (const std::string_view level : kIsolationNames) {
     const auto name = [&](const char* script) {
