@@ -75,24 +75,10 @@ class Outcome:
     error: str = ""  # why there was no sweep
 
 
-def strategies_of(capsule: str) -> list[str]:
-    """Recognises the strategies of docs/reference/steps.md by what they put into a run."""
-    signs = {"stages": r"fault \{ id: 1 trigger \{ at_ms: \d+ \} duration_ms: \d+ kind: SLOW_LINK "
-                       r"[^#]*? id: 2 trigger \{ at_ms: \d+ \} duration_ms: \d+ kind: PA",
-             "steps": r" rare_paths: [1-9]",
-             "load": r" event_count_max: \d{8}",
-             "first start": r" first_start: true",
-             "delays": r" kind: DELAY_THREADS",
-             "busy": r" kind: BUSY",
-             "harsh disk": r" harsh: true"}
-    text = " ".join(capsule.split())
-    return [name for name, sign in signs.items() if re.search(sign, text)] or ["plain"]
-
-
 def failure_of(line: dict[str, Any], capsule: str) -> Failure:
     faults = sorted(set(re.findall(r'(?:kind: |action: ")([\w-]+)', capsule)))
     return Failure(line["seed"], line["violation"]["fingerprint"], line["violation"]["message"],
-                   faults, strategies_of(capsule))
+                   faults, line["strategies"])
 
 
 def adopt_orphans() -> None:

@@ -1,6 +1,7 @@
 #include "lib/simulator/output.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <cstdio>
 #include <string_view>
@@ -111,16 +112,22 @@ std::string parameters_text(const RunSpec& spec) {
   for (size_t end = params.find(" } "); end != std::string::npos; end = params.find(" } ", end)) {
     params.replace(end, 3, " }\n  ");  // put each group of parameters on its own line
   }
-  return fmt::format("parameters (explained in Tally's file scenario.proto):\n  {}\n", params);
+  const std::string strategies =
+      spec.strategies.empty()
+          ? ""
+          : sim::wrapped("strategies: ", fmt::to_string(fmt::join(spec.strategies, ", ")));
+  return strategies +
+         fmt::format("parameters (explained in Tally's file scenario.proto):\n  {}\n", params);
 }
 
 std::string run_header_json(const RunSpec& spec) {
-  const Json header =
+  Json header =
       Json::object({{"seed", spec.seed},
                     {"commit", commit_id()},
                     {"level", sim::level_name(spec.params)},
                     {"faults_planned", spec.plan.size()},
                     {"parameters", sim::params_text(shown_params(spec.subject, spec.params))}});
+  if (!spec.strategies.empty()) header.add("strategies", Json::array_of(spec.strategies));
   return header.line();
 }
 

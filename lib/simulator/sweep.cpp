@@ -177,6 +177,7 @@ class Sweep {
                               {"replay", run.replay},
                               {"commit", commit_id()},
                               {"level", sim::level_name(spec.params)}});
+    if (!spec.strategies.empty()) line.add("strategies", Json::array_of(spec.strategies));
     add_also(result, line);
     output_json(line);
     has_new_violation_ |= result.violation && !record_.fail_without_faults.contains(run.kind);

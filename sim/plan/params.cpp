@@ -148,6 +148,8 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_burst_think_us_max(Params::Workload().burst_think_us_max());
   workload.set_open_loop_percent(0);
   workload.set_again_percent(0);
+  workload.set_value_bytes_max(0);
+  workload.set_slow_request_us(0);
   workload.set_map(false);
   workload.set_records(false);
   workload.set_rare_branch_percent(0);  // see foreign_subject()

@@ -295,6 +295,20 @@ PlanError amount_error(const Subject& subject, const Fault& fault) {
   return fault.place() < 0 ? PlanError{"has a negative place", "place"} : PlanError();
 }
 
+// Checks the fields that only real programs take.
+PlanError program_field_error(const Subject& subject, const Fault& fault) {
+  const std::string field = fault.has_loses()        ? "loses"
+                            : fault.one_connection() ? "one_connection"
+                            : fault.reads()          ? "reads"
+                                                     : "";
+  if (!field.empty() && !subject.has_wall_clock)
+    return {fmt::format("has {}, which needs a cluster file", field), field};
+  if (fault.one_connection() && (!fault.trigger().when().has_step() || fault.has_silence()))
+    return {"has one_connection, so it needs a step on a socket as its trigger, and no silence",
+            field};
+  return {};
+}
+
 PlanError fault_error(const Subject& subject, const Fault& fault, const Params& params) {
   if (!fault.has_kind()) return {"has no kind", ""};
   if (PlanError error = subject.planner->error_in(subject, fault, params); !error.empty()) {
@@ -328,6 +342,7 @@ PlanError fault_error(const Subject& subject, const Fault& fault, const Params& 
   if (!fault.has_trigger()) return {"has no trigger (as in: trigger { at_ms: 500 })", ""};
   PlanError error = targets_error(fault, params);
   if (error.empty()) error = trigger_error(fault.trigger(), params);
+  if (error.empty()) error = program_field_error(subject, fault);
   if (error.empty() && fault.kind() == MESSAGES) error = messages_error(fault);
   return error.empty() ? amount_error(subject, fault) : error;
 }

@@ -251,7 +251,8 @@ std::string action_text(const Fault& fault) {
         return fmt::format("let most connections to or from {} stay {} for good", target,
                            fault.silence() == Fault::DEAD ? "dead" : "mute");
       }
-      return "reset all links to or from " + target;
+      return (fault.one_connection() ? "reset one connection of " : "reset all links to or from ") +
+             target;
     case DISK_STALL: return "hang the disk of " + target + duration;
     case SYNC_FAILS:
       return fmt::format("fail the next sync{} on {}{}",
@@ -321,7 +322,8 @@ std::string action_text(const Fault& fault) {
     case ACTION: return fmt::format("run the action {} on {}", printable(fault.action()), target);
     case UPGRADE: return fmt::format("upgrade {}, one at a time{}", target, duration);
     case CUT_FILE: return fmt::format("{}{}, and a file is cut short", loses_power, duration);
-    case IDLE: return "let the clients rest" + duration;
+    case IDLE:
+      return (fault.reads() ? "let the clients only read" : "let the clients rest") + duration;
     case ASK:
       return fmt::format("send {} a read and a write every {} ms{}", target, fault.period_ms(),
                          duration);

@@ -71,6 +71,12 @@ class Planner {
   virtual std::vector<Fault> draw_faults(const Subject& subject, const Scenario& asked,
                                          uint64_t seed, const Params& params) const = 0;
 
+  // Names the strategies that draw() and draw_faults() follow.
+  virtual std::vector<std::string> strategies(const Subject& /*subject*/, const Scenario& /*asked*/,
+                                              uint64_t /*seed*/) const {
+    return {};
+  }
+
   // These say what is wrong for this subject, beyond the general rules, or return an empty text.
   virtual std::string variation_error(const Scenario& /*varied*/) const {
     return "only scenarios for Tally's nodes can be varied";

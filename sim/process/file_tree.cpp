@@ -225,6 +225,7 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
       fmt::format("the renaming of {}/{} to {}", from.directory->path(), from.name,
                   from.inode->path()),
       replaces ? from.inode : nullptr);
+  kernel_.after_rename(*from.inode, replaces);
 }
 
 uint64_t FileTree::reserve(const InodePtr& file, uint64_t begin, uint64_t end, bool wants_all) {

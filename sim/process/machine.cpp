@@ -222,6 +222,12 @@ uint64_t Machine::disk_trouble_count() const { return kernel_->disk_trouble_coun
 bool Machine::has_synced_in_root() const { return kernel_->files.has_synced_in_root(); }
 void Machine::sync() { kernel_->volume.sync_at_once(); }
 void Machine::set_harsh_disk(bool is_harsh) { kernel_->volume.set_harsh(is_harsh); }
+void Machine::lose_all_next(bool keeps_names) { kernel_->volume.lose_all_next(keeps_names); }
+uint64_t Machine::last_change() const { return kernel_->volume.last_change(); }
+uint64_t Machine::last_saved_change() const { return kernel_->volume.last_saved_change(); }
+bool Machine::has_unsaved_data(uint64_t last_change) const {
+  return kernel_->volume.has_unsaved_data(last_change);
+}
 std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*kernel_, damage); }
 
 Time Machine::run(Time now, int64_t plan_ms) {

@@ -166,9 +166,9 @@ struct MachineOptions {
   // The callbacks must not call the machine, except for stack_of() and write_core().
   // A line, without its end, that a program has written to the descriptor 1 or 2.
   std::function<void(int descriptor, std::string_view line)> on_line{};
-  // The program, and not a command, is about to change /data, or has printed the line `text`
-  // (kReport). If this returns true, run() ends there, and the next one goes on.
-  std::function<bool(StepType type, std::string_view text)> on_step{};
+  // The program, and not a command, takes a step. That of kReport has the whole line as its name.
+  // If this returns true, run() ends there, and the next one goes on.
+  std::function<bool(const NodeStep&)> on_step{};
   // A sentence for the story, such as which thread stalls.
   std::function<void(const std::string& text)> on_remark{};
   std::function<void(const TextUse&)> on_text{};
@@ -249,6 +249,14 @@ class Machine {
   void sync();
   // See MachineOptions::has_harsh_disk. REQUIRES: all of /data is durable.
   void set_harsh_disk(bool is_harsh);
+  // The next power loss takes all unsynced data, and either no new name or all.
+  void lose_all_next(bool keeps_names);
+  // The changes of /data are numbered. These return the newest one, and the newest data that a sync
+  // has saved under a durable name.
+  uint64_t last_change() const;
+  uint64_t last_saved_change() const;
+  // Returns true if a power loss could still take data that is this old.
+  bool has_unsaved_data(uint64_t last_change) const;
   // Changes the disk and the cache. Returns a sentence for the story, or "" if no file fits.
   std::string damage(const FileDamage& damage);
 

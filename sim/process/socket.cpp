@@ -302,7 +302,10 @@ int Socket::take_error() {
 
 int64_t Socket::send(std::string_view bytes, Parcel extras, const SocketName* to) {
   if (has_wire() && peer) {
-    if (is_connected()) is_connecting_ = false;
+    if (is_connected()) {
+      kernel_.before_transfer("send", wire_, send_count_);
+      is_connecting_ = false;
+    }
     const SimTcp::Moved moved = kernel_.options.tcp->send(wire_, bytes);
     if (moved.bytes > 0) kernel_.observer().on_sent(peer->ip - kFirstMachineIp, moved.bytes);
     if (moved.status == TcpStatus::kOk) return static_cast<int64_t>(moved.bytes);
@@ -343,6 +346,8 @@ int64_t Socket::send(std::string_view bytes, Parcel extras, const SocketName* to
 int64_t Socket::receive(size_t count_max, bool peeks, Parcel& out) {
   if (has_wire() && peer) {
     SimTcp& tcp = *kernel_.options.tcp;
+    if (is_connected() && (blocks() || readable_bytes() > 0))
+      kernel_.before_transfer("receive", wire_, receive_count_);
     if (peeks) out.bytes = tcp.peek(wire_).substr(0, count_max);
     const TcpStatus status = tcp.receive(wire_, peeks ? 0 : count_max, out.bytes).status;
     if (!out.bytes.empty()) kernel_.observer().on_received(peer->ip - kFirstMachineIp);

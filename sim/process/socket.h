@@ -162,6 +162,8 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   bool has_stopped_sending_ = false;
   bool is_queued_ = false;      // in a backlog
   bool is_connecting_ = false;  // the program has not yet learnt the outcome from connect()
+  int send_count_ = 0;          // these two name steps
+  int receive_count_ = 0;
   int error_ = 0;
   bool has_reported_error_ = false;
 };

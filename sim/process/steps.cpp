@@ -1,14 +1,17 @@
 // Tells the machine's owner what the program is doing, and stops at a step if it says so.
+#include "sim/plan/risks.h"
 #include "sim/process/kernel.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim::os {
 namespace {
 
 std::string found_path(const Found& at) { return at.directory->path() + "/" + at.name; }
 
-void offer_step(Kernel& kernel, StepType type, const std::string& name) {
+void offer_step(Kernel& kernel, StepType type, const std::string& name, TcpSocket socket = {}) {
   kernel.may_take_step = false;
-  if (kernel.options.on_step(type, name)) throw StepStop{kernel.current->tid, true};
+  if (kernel.options.on_step({.type = type, .name = name, .socket = socket}))
+    throw StepStop{kernel.current->tid, true};
 }
 
 }  // namespace
@@ -22,6 +25,20 @@ void Kernel::before_change(StepType type, std::string_view verb, const Found& at
   if (!may_take_step || at.directory->place != Inode::Place::kDisk) return;
   offer_step(*this, type,
              disk_step_name(verb, found_path(at), to != nullptr ? found_path(*to) : ""));
+}
+
+void Kernel::before_transfer(std::string_view verb, TcpSocket socket, int& count) {
+  constexpr int kHandshakeCalls = 6;
+  const SimTcp& tcp = *options.tcp;
+  if (!may_take_step || tcp.remote_address(socket).ip >= tcp.host_count()) return;
+  count = std::min(count + 1, kHandshakeCalls);
+  const bool has_opened = SimTcp::has_opened(socket);
+  offer_step(
+      *this, StepType::kSocket,
+      fmt::format("{} {}{} as {} of port {}", verb, count, count == kHandshakeCalls ? "+" : "",
+                  has_opened ? "client" : "server",
+                  (has_opened ? tcp.remote_address(socket) : tcp.local_address(socket)).port),
+      socket);
 }
 
 void Kernel::tell_use(TextUse::Kind kind, const Process& process, const InodePtr& file, int number,
@@ -41,7 +58,14 @@ void Kernel::tell_use(TextUse::Kind kind, const Process& process, const InodePtr
 }
 
 void Kernel::after_line(std::string_view line) {
-  if (may_take_step && options.on_step(StepType::kReport, line)) step_stop = {current->tid, false};
+  if (may_take_step && options.on_step({.name = line})) step_stop = {current->tid, false};
+}
+
+void Kernel::after_rename(const Inode& inode, bool replaces) {
+  if (!options.on_step || !volume.name_can_overtake(inode, replaces) ||
+      current->process->command != 0)
+    return;
+  if (options.on_step({StepType::kRisk, kUnsyncedRename})) step_stop = {current->tid, false};
 }
 
 }  // namespace tally::sim::os

@@ -247,6 +247,7 @@ void Volume::on_synced(DiskStatus status) {
   if (status == DiskStatus::kOk) {
     uint64_t bytes = 0;
     for (const InodePtr& file : sync.files) {
+      note_saved(file, sync.data_ordinal);
       bytes += make_durable(file->stored, sync.data_ordinal, sync.scope, is_harsh_);
     }
     kernel_.observer().on_synced(bytes);
@@ -397,8 +398,9 @@ void Volume::lose_power(DiskLosses& losses) {
     file->link_count = 0;
   }
   // Most often, Linux has not begun to write anything.
-  const uint64_t kind = draw_up_to(3, 0);
-  const bool loses_all = kind < 2;
+  const std::optional<bool> keeps_names = std::exchange(next_keeps_names_, std::nullopt);
+  const uint64_t kind = !keeps_names ? draw_up_to(3, 0) : *keeps_names ? 3 : 0;
+  const bool loses_all = kind < 2 || keeps_names.has_value();
   if (kind == 2) commit_journal(committed_ordinal_ + draw_up_to(ordinal_ - committed_ordinal_, 1));
   if (kind == 3) commit_journal(ordinal_);
   for (const JournalEntry& entry : std::exchange(journal_, {})) {

@@ -81,6 +81,14 @@ class Volume final : private DiskContent {
   // The processes that waited for syncs are gone.
   void forget_syncs();
 
+  // The class Machine explains these four.
+  void lose_all_next(bool keeps_names) { next_keeps_names_ = keeps_names; }
+  uint64_t last_change() const { return ordinal_; }
+  uint64_t last_saved_change() const;
+  bool has_unsaved_data(uint64_t last_change) const;
+  // Returns true if a new name for `inode` can be durable before the data in or below it is.
+  bool name_can_overtake(const Inode& inode, bool replaces) const;
+
  private:
   struct JournalEntry {
     uint64_t ordinal;
@@ -109,6 +117,7 @@ class Volume final : private DiskContent {
   void end_change(const Inode& inode);
   void add_change(const InodePtr& file, uint64_t offset, std::string_view bytes, bool is_resize);
   void find_mapped_writes(const InodePtr& file);
+  void note_saved(const InodePtr& file, uint64_t last_ordinal);
   void commit_journal(uint64_t last_ordinal);
   uint64_t draw_up_to(uint64_t most, uint64_t aspect, uint64_t key = 0) const;
   void restore_directory(const InodePtr& directory);
@@ -126,6 +135,8 @@ class Volume final : private DiskContent {
   std::map<uint64_t, std::weak_ptr<Inode>> files_;  // that were ever changed, by number
   std::deque<JournalEntry> journal_;
   std::deque<Sync> syncs_;
+  std::deque<std::pair<uint64_t, std::weak_ptr<Inode>>> saved_;  // the changes of the last syncs
+  std::optional<bool> next_keeps_names_;
 };
 
 }  // namespace tally::sim::os

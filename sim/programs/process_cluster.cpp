@@ -31,9 +31,9 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
         nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, records_, number)).get());
   }
   if (setup.test) test_node_ = nodes_[*setup.test].get();
-  clients_ = setup.has_free_clients
-                 ? make_free_clients(programs_, run.clients, history_)
-                 : make_driven_clients(programs_, run.clients, run.workload, history_);
+  clients_ = setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)
+                                    : make_driven_clients(programs_, run.clients, run.workload,
+                                                          history_, early_answers_);
 }
 
 void ProcessCluster::after_step(Host& host) {
@@ -90,6 +90,11 @@ Cluster::Side ProcessCluster::leaders_side() const {
 }
 
 bool ProcessCluster::begin_fault(const Fault& fault, Host& host) {
+  if (fault.kind() == IDLE) {
+    const VirtualTime end = programs_.now() + ms(has_end(fault) ? fault.duration_ms() : kPlanMsMax);
+    fault.reads() ? run_.clients.only_read_until(end) : run_.clients.rest_until(end);
+    return true;
+  }
   if (fault.kind() == NEW_DISK && !may_damage(host)) return false;
   return static_cast<ProcessHost&>(host).begin_fault(fault);
 }

@@ -94,6 +94,7 @@ class ProcessCluster final : public Cluster {
   NodeRecords records_;
   std::vector<std::unique_ptr<ProcessHost>> nodes_;
   ProcessHost* test_node_ = nullptr;
+  EarlyAnswers early_answers_{programs_.setup, nodes_};
   std::unique_ptr<ProgramClients> clients_;
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};

@@ -124,8 +124,8 @@ void RaftCluster::after_step(Host& stepped) {
   check_step(host);
   for (const Note& note : host.last_notes()) {
     count_note(host, note.kind, note.peer);
-    run_.faults.on_step(host,
-                        {.name = kNoteNames[static_cast<size_t>(note.kind)], .peer = note.peer});
+    run_.faults.on_step(host, {.name = kNoteNames[static_cast<size_t>(note.kind)],
+                               .peers = {&note.peer, note.peer == kNoNode ? 0U : 1U}});
     if (is_healed_) liveness_->on_note(host, note);
   }
   // The disk reports this, because a node with a bug might not.

@@ -335,6 +335,7 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
     return error;
   }
   spec.plan = planner.draw_faults(subject, scenario, seed, spec.params);
+  spec.strategies = planner.strategies(subject, scenario, seed);
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we
   // remember each fault's index in the scenario file. Randomly generated faults just get 0.
   std::vector<int> fault_indexes(spec.plan.size(), 0);

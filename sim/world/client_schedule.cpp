@@ -98,13 +98,14 @@ void ClientSchedule::schedule_next(const Lane& lane) {
   push(queue_.now() + pause);
 }
 
-// The choice is computed from the run's seed and `id`, so it is the same on every call.
-void ClientSchedule::choose(const OperationId& id, ClientOperation& operation) const {
+// The choice is computed from the run's seed and `started`, so it is the same on every call.
+void ClientSchedule::choose(const StartedOperation& started, ClientOperation& operation) const {
+  const OperationId& id = started.id;
   operation.Clear();
   if (!given_.empty()) {
     operation = given_[id.lane][id.sequence - 1];
-  } else if (percent_chance(bits(id.lane, id.sequence, ClientAspect::kKind),
-                            params_.workload().get_percent())) {
+  } else if (started.must_read || percent_chance(bits(id.lane, id.sequence, ClientAspect::kKind),
+                                                 params_.workload().get_percent())) {
     workload_.draw_query(bits(id.lane, id.sequence, ClientAspect::kQuery), operation);
   } else {
     workload_.draw_command(id, operation);
@@ -140,10 +141,10 @@ void ClientSchedule::resume() {
 
 void ClientSchedule::begin_next(Lane& lane) {
   ++lane.id.sequence;
-  choose(lane.id, lane.operation);
+  started_.push_back({queue_.now(), lane.id, queue_.now() < reads_until_});
+  choose(started_.back(), lane.operation);
   lane.is_in_flight = true;
   lane.began_at = queue_.now();
-  started_.push_back({queue_.now(), lane.id});
 }
 
 void ClientSchedule::end(Lane& lane, std::optional<VirtualTime> sent_at, OperationResult result) {
@@ -179,7 +180,7 @@ std::vector<ClientOperation> ClientSchedule::started_operations() const {
   std::vector<ClientOperation> all;
   for (const StartedOperation& started : started_) {
     ClientOperation& operation = all.emplace_back();
-    choose(started.id, operation);
+    choose(started, operation);
     operation.set_client(client_of_lane(started.id.lane));
     const auto lane = static_cast<int64_t>((started.id.lane - 1) % kLanesPerClient);
     const int64_t at_ns = (started.at - started_at_).count();

@@ -127,6 +127,8 @@ class ClientSchedule {
   bool take_turn(const Lane& lane);
   // Until then, lanes that are due wait.
   void rest_until(VirtualTime end) { rests_until_ = std::max(rests_until_, end); }
+  // Until then, all random operations are queries.
+  void only_read_until(VirtualTime end) { reads_until_ = std::max(reads_until_, end); }
   bool may_begin(const Lane& lane) const;
   // Puts the lane's next operation in flight.
   // REQUIRES: may_begin(lane)
@@ -157,9 +159,10 @@ class ClientSchedule {
   struct StartedOperation {
     VirtualTime at;
     OperationId id;
+    bool must_read;
   };
 
-  void choose(const OperationId& id, ClientOperation& operation) const;
+  void choose(const StartedOperation& started, ClientOperation& operation) const;
   Duration think_time(const Lane& lane) const;
 
   uint64_t seed_;
@@ -176,6 +179,7 @@ class ClientSchedule {
   std::vector<OperationId>
       stopped_;  // the last operations of the lanes that stop() has turned away
   VirtualTime rests_until_{};
+  VirtualTime reads_until_{};
   OperationCounts counts_;
   std::vector<StartedOperation> started_;
 };

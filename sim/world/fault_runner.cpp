@@ -89,6 +89,8 @@ void FaultRunner::begin(size_t position) {
   }
   if (effective && scope == FaultScope::kMessages) {
     begin_message_fault(position);
+  } else if (effective && fault.one_connection()) {
+    effective = state.socket != TcpSocket::kNone && env_.tcp.reset_connection(state.socket);
   } else if (effective && scope != FaultScope::kHost) {
     apply_to_links(position, +1);
   }
@@ -462,6 +464,7 @@ bool FaultRunner::take_down(const Fault& fault, Host& host) {
   if (fault.kind() == KILL) {
     host.kill();
   } else {
+    if (fault.has_loses()) host.choose_loss(fault.loses());
     host.crash();
     trace_undone_names(host);
   }

@@ -145,7 +145,8 @@ class FaultRunner {
     // The host that triggered the fault, if any. For example, if the fault begins when a leader is
     // elected, this is the new leader. Scenario files call this host SUBJECT.
     std::optional<uint32_t> subject;
-    NodeId noted_peer;
+    std::vector<NodeId> noted_peers;
+    TcpSocket socket{};                          // of the step
     std::optional<StepCounts::Passage> passage;  // of the step that has triggered the fault
     // The hosts that the fault acts on. Set when the fault begins.
     std::vector<uint32_t> targets;

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/world/fault_runner.h"
 
@@ -13,7 +14,13 @@ bool FaultRunner::on_step(const Host& host, const NodeStep& step) {
       steps_.pass(host.number(), step, (env_.queue.now() - step_origin_) / ms(1),
                   env_.queue.now() < start_ends_at_);
   std::vector<size_t> met;
+  bool has_asked_reset = false;
   for (const size_t position : step_waiters_) {
+    // Random resets take turns, so that their number does not change the chance of each step.
+    const Fault& fault = env_.plan[position];
+    if (fault.one_connection() && fault.trigger().when().step().has_pick() &&
+        std::exchange(has_asked_reset, true))
+      continue;
     if (waits_for(position, host, step, passage) && --fault_states_[position].notes_left == 0)
       met.push_back(position);
   }
@@ -23,7 +30,8 @@ bool FaultRunner::on_step(const Host& host, const NodeStep& step) {
     FaultState& state = fault_states_[position];
     disarm(position);
     state.subject = host.number();
-    state.noted_peer = step.peer;
+    state.noted_peers.assign(step.peers.begin(), step.peers.end());
+    state.socket = step.socket;
     state.passage = passage;
     const bool is_at_once = fault.trigger().after_ms() == 0;
     must_wait |= is_at_once;
@@ -51,7 +59,7 @@ bool FaultRunner::waits_for(size_t position, const Host& host, const NodeStep& s
   if (wanted.has_after() && wanted.after() != steps_.name(passage.after)) return false;
   if (wanted.has_name()) return wanted.name() == step.name;
   return !step.is_spared && steps_.picks(fault, passage) &&
-         (step.peer != kNoNode ||
+         (!step.peers.empty() ||
           std::ranges::count(fault.target(), NOTED_PEER, &Target::role) == 0);
 }
 
@@ -62,7 +70,9 @@ std::string FaultRunner::step_text(size_t position) const {
   const uint32_t node = *state.subject + 1;
   if (const int64_t after_ms = env_.plan[position].trigger().after_ms(); after_ms > 0)
     return fmt::format(", {} ms after n{}'s step '{}'", after_ms, node, name);
-  if (state.passage->type == StepType::kReport)
+  if (state.passage->type == StepType::kSocket)
+    return fmt::format(", before n{}'s step '{}'", node, name);
+  if (state.passage->type == StepType::kReport || state.passage->type == StepType::kRisk)
     return fmt::format(", right after n{}'s step '{}'", node, name);
   const std::string& last = steps_.name(state.passage->after);
   if (last.empty()) return fmt::format(", at n{}'s first step '{}'", node, name);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "sim/plan/plan.h"
+#include "sim/plan/risks.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/stages.h"
 
@@ -65,7 +66,7 @@ void FaultRunner::count_note(const Host& host, NoteKind kind, NodeId peer) {
       continue;
     }
     state.subject = host.number();
-    state.noted_peer = peer;
+    state.noted_peers = {peer};
     if (--state.notes_left == 0) {
       // The event that the fault was waiting for, such as the third election, has now happened. So
       // stop waiting, and queue the fault to begin.
@@ -126,7 +127,9 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   ++no_effect_count_;
   const Fault& fault = env_.plan[position];
   if (!first_untriggered_) first_untriggered_ = position;
-  if (!env_.narrator.is_enabled() || fault.trigger().when().step().has_pick()) return;
+  if (!env_.narrator.is_enabled() || fault.trigger().when().step().has_pick() ||
+      waits_for_risk(fault))
+    return;
   env_.narrator.write_line(
       {env_.queue.now(),
        {Who::kFault},
@@ -189,9 +192,11 @@ bool FaultRunner::resolve(const Target& target, const FaultState& state,
       if (state.subject) found.push_back(*state.subject);
       return state.subject.has_value();
     case NOTED_PEER:
-      if (state.noted_peer == kNoNode || state.noted_peer.value() > env_.hosts.size()) return false;
-      found.push_back(static_cast<uint32_t>(state.noted_peer.value() - 1));
-      return true;
+      for (const NodeId peer : state.noted_peers) {
+        if (peer == kNoNode || peer.value() > env_.hosts.size()) return false;
+        found.push_back(static_cast<uint32_t>(peer.value() - 1));
+      }
+      return !state.noted_peers.empty();
   }
   return false;
 }

@@ -69,6 +69,8 @@ class Host : public tally::Clock, private SimDiskHost {
   // Simulates a power loss. Writes that were not synced may be lost; random numbers derived from
   // the seed decide which. Does nothing if the host is down.
   void crash();
+  // Decides what the next crash() takes.
+  virtual void choose_loss(Fault::Loss /*loss*/) {}
   // Kills only the node's process. The host keeps its power, so everything that the node wrote
   // stays in the page cache. Does nothing if the host is down.
   void kill();

@@ -64,6 +64,7 @@ struct RunSpec {
   // If this run is a random variation of a scenario, this is the scenario's name. Empty for all
   // other runs. Scenarios are the files in scenarios/.
   std::string variation_of;
+  std::vector<std::string> strategies;  // that have drawn this run of a cluster file
   // If true, the simulator records the causes of each event. World::story() returns them after the
   // run.
   bool explain = false;

@@ -286,18 +286,22 @@ size_t SimTcp::reset_connections(uint32_t from, uint32_t to) {
   for (uint32_t each = 2; each < 2 * connections_.size() + 2; each += 2) {
     const auto opener = static_cast<TcpSocket>(each);
     if (end(opener).machine != from || end(other(opener)).machine != to) continue;
-    if (end(opener).state != End::State::kOpen) continue;
-    // A closed connection matters as long as it has something to deliver.
-    if (end(opener).is_closed && end(other(opener)).incoming.empty()) continue;
-    if (!end(opener).is_closed) ++count;
-    connection(opener).was_disturbed = true;
-    for (const TcpSocket socket : {opener, other(opener)}) {
-      end(socket).incoming = {{Segment::Kind::kReset, queue_.now()}};
-      end(socket).stalled_since.reset();
-      schedule(socket, queue_.now());
-    }
+    if (reset_connection(opener)) ++count;
   }
   return count;
+}
+
+bool SimTcp::reset_connection(TcpSocket socket) {
+  if (end(socket).state != End::State::kOpen) return false;
+  // A closed connection matters as long as it has something to deliver.
+  if (end(socket).is_closed && end(other(socket)).incoming.empty()) return false;
+  connection(socket).was_disturbed = true;
+  for (const TcpSocket each : {socket, other(socket)}) {
+    end(each).incoming = {{Segment::Kind::kReset, queue_.now()}};
+    end(each).stalled_since.reset();
+    schedule(each, queue_.now());
+  }
+  return !end(socket).is_closed;
 }
 
 void SimTcp::silence_connections(uint32_t from, uint32_t to, Fault::Silence silence) {

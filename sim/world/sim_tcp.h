@@ -168,6 +168,8 @@ class SimTcp {
   // Resets all connections that `from` has opened to `to`, as a firewall might. Returns their
   // number.
   size_t reset_connections(uint32_t from, uint32_t to);
+  // The same for one. Returns true if a program has this end open.
+  bool reset_connection(TcpSocket socket);
   // Lets keep-alive find the half-open connections of clients at this machine now, and not later.
   void probe_vanished_clients(uint32_t machine);
   // Lets three in four of the open connections from `from` to `to` carry nothing ever again.
@@ -191,11 +193,13 @@ class SimTcp {
   // From now on, new connections to `ip` reach `machine`. With nullopt, they get no answer.
   void route(uint32_t ip, std::optional<uint32_t> machine) { routes_[ip] = machine; }
 
+  uint32_t host_count() const { return host_count_; }
   uint32_t machine_count() const { return static_cast<uint32_t>(machines_.size()); }
   // The sockets that programs on this machine have not closed, oldest first.
   const std::vector<TcpSocket>& sockets_of(uint32_t machine) const {
     return machines_[machine].sockets;
   }
+  static bool has_opened(TcpSocket socket) { return number(socket) % 2 == 0; }
   static TcpSocket other_end(TcpSocket socket) { return other(socket); }
   // The machine at the other end of the connection, or nullopt if there is none.
   std::optional<uint32_t> remote_machine(TcpSocket socket) const;

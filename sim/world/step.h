@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -10,18 +11,24 @@
 
 namespace tally::sim {
 
+enum class TcpSocket : uint32_t;
+
 // Decides which faults make sense at a step.
 enum class StepType : uint8_t {
   kReport,  // a line of the log, a note, or the start of an action
   kGrowth,  // a change of the disk that may need room
   kChange,  // any other
   kSync,
+  // Only the faults that are made for them pick these two, and no step counts as coming after them.
+  kSocket,  // a call on a connection between two nodes
+  kRisk,    // see sim/plan/risks.h
 };
 
 struct NodeStep {
   StepType type = StepType::kReport;
   std::string_view name;
-  NodeId peer = kNoNode;  // that a note names
+  std::span<const NodeId> peers = {};  // for the role NOTED_PEER
+  TcpSocket socket = {};
   // The node may be about to end by itself, and a random fault must not hide that.
   bool is_spared = false;
 };

@@ -15,9 +15,14 @@ namespace tally::sim {
 namespace {
 
 constexpr uint64_t kSeldomCountMax = 20;
+constexpr uint64_t kSocketSpread = 8;
+
+bool is_aside(StepType type) { return type == StepType::kSocket || type == StepType::kRisk; }
 
 // An error or a crash point needs a call of its own kind.
 bool can_begin_at(const Fault& fault, StepType type) {
+  if (fault.one_connection()) return type == StepType::kSocket;
+  if (is_aside(type)) return false;
   if (fault.kind() == DISK_FULL) return type == StepType::kGrowth;
   if (fault.kind() == SYNC_FAILS) return type == StepType::kSync;
   if (fault.kind() != CRASH_POINT) return true;
@@ -30,6 +35,13 @@ bool can_begin_at(const Fault& fault, StepType type) {
 void StepCounts::begin_period() {
   ++period_;
   place_counts_ = step_counts_ = {};
+  for (Known& step : steps_) step.socket_count = 0;
+}
+
+uint64_t StepCounts::count_socket_step(uint32_t host, uint32_t step) {
+  const uint64_t count = ++steps_[step].socket_count;
+  if (unsent_lines_[host] == 0 || !steps_[step].name.starts_with("send")) return count;
+  return std::min(count, ++steps_[std::exchange(unsent_lines_[host], 0)].socket_count);
 }
 
 StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_t at_ms,
@@ -42,7 +54,9 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
   if (!step.is_spared || step.type != StepType::kReport) ++steps_[known->second].row.count;
   if (!follows_start && std::exchange(steps_[known->second].counted_period, period_) != period_)
     ++step_counts_[static_cast<size_t>(step.type)];
-  const uint32_t after = std::exchange(last_steps_.at(host), known->second);
+  const uint32_t after = last_steps_.at(host);
+  if (!is_aside(step.type)) last_steps_[host] = known->second;
+  if (step.type == StepType::kReport) unsent_lines_[host] = known->second;
   const uint64_t key = draw(hash, host, steps_[after].hash);
   uint32_t& position = steps_[known->second].last_places[host];
   if (places_.empty() || places_[position].hash != key) {
@@ -54,12 +68,20 @@ StepCounts::Passage StepCounts::pass(uint32_t host, const NodeStep& step, int64_
   if (!follows_start && std::exchange(place.counted_period, period_) != period_)
     ++place_counts_[static_cast<size_t>(step.type)];
   if (std::exchange(place.at_ms, at_ms) != at_ms || is_first) place.count_in_ms = 0;
-  return {step.type, known->second,       after,        key, ++place.count,
-          at_ms,     ++place.count_in_ms, follows_start};
+  const uint64_t socket_count =
+      step.type == StepType::kSocket ? count_socket_step(host, known->second) : 0;
+  return {step.type, known->second,       after,         key,         ++place.count,
+          at_ms,     ++place.count_in_ms, follows_start, socket_count};
 }
 
 bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   if (!can_begin_at(fault, passage.type)) return false;
+  const auto is_drawn = [&](uint64_t count, uint64_t odds) {
+    const auto number = static_cast<uint64_t>(fault.trigger().when().step().pick());
+    return scale(draw(number, static_cast<uint64_t>(Stream::kStep), passage.place, count), odds) ==
+           0;
+  };
+  if (fault.one_connection()) return is_drawn(passage.count, kSocketSpread * passage.socket_count);
   const Pick pick(fault);
   if (pick.skips_starts && passage.follows_start && !fault.trigger().first_start()) return false;
   const bool counts_places = pick.manner == Pick::kPlaces;
@@ -72,9 +94,7 @@ bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
   if (pick.manner == Pick::kSeldom && count > kSeldomCountMax) return false;
   const uint64_t odds =
       (pick.manner == Pick::kSeldom ? 3 : count) * std::max(variety / 2, pick.spread_min());
-  const auto number = static_cast<uint64_t>(fault.trigger().when().step().pick());
-  const uint64_t bits = draw(number, static_cast<uint64_t>(Stream::kStep), passage.place, count);
-  return scale(bits, odds) == 0;
+  return is_drawn(count, odds);
 }
 
 void StepCounts::count_fault(const Passage& passage, FaultKind kind) {

@@ -5,6 +5,9 @@
 // that is taken once gets nearly as many faults as one that is taken all the time. Some faults
 // count places instead: a step of one node after one other step. That tells the sync of a
 // compaction from that of each write.
+//
+// A connection is reset at a step on a socket with the chance 1 / (8 * n). A send that follows a
+// line of the log is as rare as that line.
 #pragma once
 
 #include <array>
@@ -29,7 +32,8 @@ class StepCounts {
     uint64_t count;  // of this place, with this one
     int64_t at_ms;
     int64_t count_in_ms;
-    bool follows_start;  // of any node
+    bool follows_start;         // of any node
+    uint64_t socket_count = 0;  // the n of a step on a socket
   };
 
   // Times count from a new origin, and what was so far no longer counts for s.
@@ -52,6 +56,7 @@ class StepCounts {
     uint64_t counted_period = UINT64_MAX;  // the last one in which it counts for s
     // By host: the position in `places_` of the last passage. The next one mostly has the same.
     std::array<uint32_t, 9> last_places{};
+    uint64_t socket_count = 0;  // in this period; for a line, of the sends that have followed it
   };
   struct Place {
     uint64_t hash = 0;
@@ -62,13 +67,16 @@ class StepCounts {
     int64_t count_in_ms = 0;
   };
 
+  uint64_t count_socket_step(uint32_t host, uint32_t step);
+
   std::vector<Known> steps_ = std::vector<Known>(1);
   std::unordered_map<uint64_t, uint32_t> step_by_hash_;
   std::vector<Place> places_;
   std::unordered_map<uint64_t, uint32_t> place_by_hash_;
   std::array<uint32_t, 9> last_steps_{};    // by host
-  std::array<uint64_t, 4> place_counts_{};  // in this period, by StepType
-  std::array<uint64_t, 4> step_counts_{};
+  std::array<uint32_t, 9> unsent_lines_{};  // by host: the last line, until a send follows
+  std::array<uint64_t, 6> place_counts_{};  // in this period, by StepType
+  std::array<uint64_t, 6> step_counts_{};
   uint64_t period_ = 0;
 };
 

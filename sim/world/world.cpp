@@ -5,6 +5,7 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/risks.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {
@@ -291,7 +292,8 @@ void World::fill_counts() {
     result_.work.steps = faults_.step_table();
   for (size_t i = 0; const int64_t begun_ns : faults_.begun_ns()) {
     const Fault& fault = spec_.plan[i++];
-    if (begun_ns >= 0 || !fault.trigger().when().step().has_name()) continue;
+    if (begun_ns >= 0 || !fault.trigger().when().step().has_name() || waits_for_risk(fault))
+      continue;
     result_.remarks[fmt::format("fault {} did not begin {}", fault.id(),
                                 trigger_text(fault.trigger()))] = 1;
   }

@@ -80,7 +80,7 @@ class SearchBenchTest(ClusterTest):
         said = self.bench("--only", ",".join(names), "--save", "saved", *aimed)
         saved = dict(map(json.loads, (self.folder / "saved").read_text().splitlines()))
         for name in names:
-            self.assertRegex(said, rf"{name} [\d.]+ ([1-9]\d*) \d+ \d+ steps \1\b")
+            self.assertRegex(said, rf"{name} [\d.]+ ([1-9]\d*) \d+ \d+ .*early answer \1\b")
             found = saved[name]["failures"][0]
             self.assertTrue(set(found["faults"]) & set(real_bugs.POWER_LOSS), found)
             again = self.results("run", "--cluster", f"work/{name}/{name.split('/')[1]}.txtpb",

@@ -6,22 +6,30 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/plan/param_drawer.h"
 #include "sim/programs/clients/check_program.h"
 #include "sim/programs/clients/client_alarm.h"
 #include "sim/programs/clients/driver.h"
 #include "sim/programs/clients/duties.h"
+#include "sim/programs/clients/padding.h"
 #include "sim/programs/clients/program_clients.h"
 #include "sim/programs/models/final_requests.h"
-#include "sim/programs/search/seed_themes.h"
 
 namespace tally::sim {
 namespace {
 
+constexpr int64_t kSlowRequestPercent = 20;
+constexpr uint64_t kUnknownsWithoutRest = 20;
+
 class DrivenClients final : public ProgramClients {
  public:
   DrivenClients(Programs& programs, ClientSchedule& clients, const Workload& workload,
-                CallHistory& history)
-      : programs_(programs), clients_(clients), workload_(workload), history_(history) {
+                CallHistory& history, EarlyAnswers& early_answers)
+      : programs_(programs),
+        clients_(clients),
+        workload_(workload),
+        history_(history),
+        early_answers_(early_answers) {
     const ClusterSetup& setup = programs.setup;
     const auto make = [&](uint32_t client, std::optional<size_t> reader) {
       return setup.clients.empty() ? make_redis_driver(programs, client, reader)
@@ -50,7 +58,7 @@ class DrivenClients final : public ProgramClients {
   bool is_done() const override { return is_done_; }
 
   void on_operation(uint32_t client, uint64_t lane) override {
-    if (!clients_.may_begin(all_[client].lanes[lane])) return;
+    if (!clients_.take_turn(all_[client].lanes[lane])) return;
     clients_.begin_next(all_[client].lanes[lane]);
     const ClientOperation& operation = all_[client].lanes[lane].operation;
     if (operation.has_lower() || operation.has_upper()) {
@@ -119,6 +127,9 @@ class DrivenClients final : public ProgramClients {
     std::deque<Request> requests;
     std::optional<VirtualTime> sent_at;  // of the first request, while it is open
     size_t call = 0;                     // its position in the history
+    EarlyAnswers::Marks marks;
+    Duration added_latency{0};
+    size_t padding_bytes = 0;
     VirtualTime rests_until{};
     ClientAlarm alarm;
   };
@@ -135,7 +146,10 @@ class DrivenClients final : public ProgramClients {
     if (!one.sent_at && due_at(one) <= now) send_next(one);
     Driver::Step step = one.driver->step();
     if (!step.answer && one.sent_at && due_at(one) <= now) step.answer = one.driver->abandon();
-    if (step.answer) end_request(one, *step.answer);
+    if (step.answer) {
+      step.answer->text = padding_.without(std::move(step.answer->text));
+      end_request(one, *step.answer);
+    }
     one.alarm.set(programs_.env.queue, one.client, std::min(step.next, due_at(one)));
   }
 
@@ -153,6 +167,12 @@ class DrivenClients final : public ProgramClients {
     return fmt::format("{} ({})", workload_.command_text(workload_.request({}, operation)), line);
   }
 
+  void set_added_latency(Driven& one, Duration latency) {
+    const Duration change = latency - std::exchange(one.added_latency, latency);
+    for (uint32_t node = 0; node < programs_.node_count(); ++node)
+      programs_.env.network.add_latency(node, programs_.node_count() + one.client, change);
+  }
+
   void send_next(Driven& one) {
     const auto& [id, operation, is_final] = one.requests.front();
     one.sent_at = programs_.now();
@@ -160,7 +180,16 @@ class DrivenClients final : public ProgramClients {
     call.id = id;
     call.follows_healing = is_final;
     model_->on_send(number_of(one), one.driver->end_count(), call);
+    const Params::Workload& params = programs_.env.params.workload();
+    const ClientCall padded = padding_.with(
+        call, model_->has_values(call) ? static_cast<size_t>(params.value_bytes_max()) : 0);
+    // The request itself decides, so that it stays slow while others are shrunk away.
+    const bool is_slow =
+        !is_final && ParamDrawer(one.client).chance(call.request, kSlowRequestPercent);
+    set_added_latency(one, us(is_slow ? params.slow_request_us() : 0));
+    one.marks = early_answers_.marks();
     programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation, call.request));
+    one.padding_bytes = padded.request.size() - call.request.size();
     for (const std::string& argument : call.arguments) {
       for (const char letter : argument) {
         if (sent_letters_.find(letter) == std::string::npos) sent_letters_ += letter;
@@ -169,7 +198,7 @@ class DrivenClients final : public ProgramClients {
     for (Driven& other : all_) {
       if (other.client == one.client && &other != &one) other.driver->make_way();
     }
-    one.driver->send(call);
+    one.driver->send(padded);
     call.client = one.client;
     call.status = Call::Status::kUnknown;
     call.invoke_time = programs_.now().time_since_epoch().count();
@@ -181,7 +210,7 @@ class DrivenClients final : public ProgramClients {
   std::optional<std::string> expected_of(const ClientCall& call,
                                          const Driver::Answer& answer) const {
     // The built-in client passes on what the server has said, and damage explains any garbage.
-    const bool may_be_any = programs_.setup.clients.empty() ||
+    const bool may_be_any = programs_.setup.clients.empty() || padding_.is_used() ||
                             findings_.follows_fault(programs_.now(), {BIT_ROT, CUT_FILE});
     return model_->expected_instead(call, answer.text, may_be_any ? nullptr : &sent_letters_);
   }
@@ -213,11 +242,15 @@ class DrivenClients final : public ProgramClients {
     const std::string text =
         fmt::format("{}{} -> {}", text_of(request.operation, call.request),
                     names_node ? fmt::format(" at n{}", *call.node + 1) : "", outcome);
-    programs_.say(programs_.node_count() + client, text);
+    programs_.say(
+        programs_.node_count() + client,
+        text + (one.padding_bytes == 0 ? ""
+                                       : fmt::format(" (padded by {} bytes)", one.padding_bytes)));
+    if (model_->has_written(call)) early_answers_.on_acknowledged(one.marks);
     one.sent_at.reset();
     one.requests.pop_front();
-    // A client under load backs off. No checker could order thousands of unknown writes.
-    if (call.status == Call::Status::kUnknown && has_heavy_load(programs_.env.params))
+    // Clients back off, because no checker could order thousands of unknown writes.
+    if (call.status == Call::Status::kUnknown && ++unknown_count_ > kUnknownsWithoutRest)
       one.rests_until = programs_.now() + programs_.setup.election_timeout / 10;
     if (!request.is_final)
       return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
@@ -300,6 +333,7 @@ class DrivenClients final : public ProgramClients {
   ClientSchedule& clients_;
   const Workload& workload_;
   CallHistory& history_;  // in the order in which they were sent
+  EarlyAnswers& early_answers_;
   Findings& findings_ = programs_.findings;
   const std::unique_ptr<Model> model_ = make_model(programs_.setup.model->options());
   bool has_any_printed_ = false;
@@ -310,6 +344,8 @@ class DrivenClients final : public ProgramClients {
   std::unique_ptr<FinalRequests> final_requests_;
   std::string sent_letters_;
   VirtualTime recovered_by_ = VirtualTime::max();
+  Padding padding_;
+  uint64_t unknown_count_ = 0;
   uint64_t final_count_ = 0;
   bool is_done_ = false;
   std::string last_attempt_ = "still open";
@@ -318,9 +354,9 @@ class DrivenClients final : public ProgramClients {
 }  // namespace
 
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
-                                                    const Workload& workload,
-                                                    CallHistory& history) {
-  return std::make_unique<DrivenClients>(programs, clients, workload, history);
+                                                    const Workload& workload, CallHistory& history,
+                                                    EarlyAnswers& early_answers) {
+  return std::make_unique<DrivenClients>(programs, clients, workload, history, early_answers);
 }
 
 }  // namespace tally::sim

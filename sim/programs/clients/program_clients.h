@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "sim/programs/machines/program.h"
+#include "sim/programs/nodes/early_answers.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/run.h"
 
@@ -33,7 +34,8 @@ class ProgramClients {
 // The simulator chooses and times the operations, and a Driver executes them. After the faults, one
 // more client makes the FinalRequests.
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
-                                                    const Workload& workload, CallHistory& history);
+                                                    const Workload& workload, CallHistory& history,
+                                                    EarlyAnswers& early_answers);
 // Each client runs once, and does what it likes. Its input ends with the faults, and it must then
 // exit with 0. If there is a model, the output of all clients together is a history.
 std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSchedule& clients,

@@ -64,6 +64,7 @@ struct ClusterSetup {
   int64_t client_count = 0;
   bool has_free_clients = false;
   uint16_t redis_port = 0;
+  int64_t value_bytes_max = 0;
   std::shared_ptr<const Model> model;
   Allowances allowances;
   bool may_draw_harsh_disk = true;

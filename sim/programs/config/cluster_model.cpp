@@ -24,6 +24,7 @@ class ModelReader : public FieldReader {
     if (!error_.empty()) return error_;
     setup_.model = make_model(options_);
     check_with(*setup_.model);
+    read_value_size();
     read_admissions();
     read_known_failures();
     return error_;
@@ -104,6 +105,21 @@ class ModelReader : public FieldReader {
       refuse(fmt::format("request[{}]", i),
              model.template_error(final_request_from(options_.requests[i].text, "k0").text));
     }
+  }
+
+  void read_value_size() {
+    const bool can_pad = options_.row->has_values() && !setup_.has_free_clients;
+    if (file_.has_value_bytes_max()) {
+      setup_.value_bytes_max = within("value_bytes_max", file_.value_bytes_max(), 0, 1 << 20);
+    } else if (can_pad && !has_client_program() && options_.requests.empty()) {
+      // A register is often kept in one sector, or sent in one datagram.
+      setup_.value_bytes_max = options_.row->name == "register" ? 400 : 65'536;
+    }
+    if (can_pad || setup_.value_bytes_max == 0) return;
+    refuse("value_bytes_max",
+           setup_.has_free_clients
+               ? "value_bytes_max needs clients that answer requests"
+               : "value_bytes_max is for the models register, kv, set, queue, log and watch");
   }
 
   void read_admissions() {

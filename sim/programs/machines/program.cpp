@@ -72,9 +72,7 @@ MachineOptions Program::options(SimDisk* disk) {
   chosen.on_text = [this](const TextUse& use) { on_text(use); };
   chosen.runs_test = programs_.setup.test == number_;
   if (number_ < programs_.node_count()) {
-    chosen.on_step = [this](StepType type, std::string_view text) {
-      return step_listener_(type, text);
-    };
+    chosen.on_step = [this](const NodeStep& step) { return step_listener_(step); };
   }
   if (number_ < programs_.node_count() && programs_.setup.faults.contains(DELAY_THREADS))
     chosen.on_delay = [this](const auto&... delay) { delay_listener_(delay...); };

@@ -77,7 +77,7 @@ class Program {
     file_listener_ = std::move(listener);
   }
   // See MachineOptions::on_step. Only nodes take steps.
-  void on_step(std::function<bool(StepType, std::string_view)> listener) {
+  void on_step(std::function<bool(const NodeStep&)> listener) {
     step_listener_ = std::move(listener);
   }
   // See MachineOptions::on_delay.
@@ -103,7 +103,7 @@ class Program {
   std::function<void()> setup_listener_;
   std::function<bool(const Ending&)> crash_listener_;
   std::function<void(const LogFiles::Line&)> file_listener_;
-  std::function<bool(StepType, std::string_view)> step_listener_;
+  std::function<bool(const NodeStep&)> step_listener_;
   decltype(MachineOptions::on_delay) delay_listener_;
   decltype(MachineOptions::on_busy) busy_listener_;
   VirtualTime started_at_;

@@ -66,6 +66,13 @@ std::vector<RequestTemplate> transaction_templates() {
         all.back().text += (appends >> step & 1) != 0 ? " append {key} {unique}" : " read {key}";
     }
   }
+  // With more appends, nearly all would be aborted.
+  for (const std::string_view steps :
+       {"rrrrrrra", "arrrrrrr", "rrrrrrrrrraa", "rrarrrrrrrrrrrra"}) {
+    all.push_back({.text = "txn", .weight = 2, .is_long = true});
+    for (const char step : steps)
+      all.back().text += step == 'a' ? " append {key} {unique}" : " read {key}";
+  }
   return all;
 }
 

@@ -84,6 +84,16 @@ ClientCall Model::call_for(const ClientOperation& operation) const {
   return {call, {}, encode_call(call), operation.get()};
 }
 
+bool Model::has_values(const ClientCall& call) const {
+  return row().has_values() && !only_reads(call) && call.function != "compact";
+}
+
+bool Model::has_written(const ClientCall& call) const {
+  if (traits_.oracles.empty() || !call.is_answered() || only_reads(call)) return false;
+  return call.result != "false" && call.result != "nil" && call.function != "compact" &&
+         call.function != "delete";
+}
+
 std::string Model::kind_of(std::string_view request) const {
   const auto varies = [&](const RequestTemplate& one) {
     return first_word_of(one.text) != first_word_of(final_request_from(one.text, "k0").text);

@@ -34,6 +34,9 @@ struct ModelRow {
   // As a template, a command that writes without any condition, or "".
   std::string plain_command = {};
   const SequentialModel* sequential = nullptr;
+
+  // Returns true if its commands store words that mean nothing to a server.
+  bool has_values() const { return !commands.empty() && name != "counter" && name != "mutex"; }
 };
 
 std::span<const ModelRow> model_rows();
@@ -114,6 +117,10 @@ class Model {
   // Returns the line that a client gets, and its parts.
   virtual ClientCall call_for(const ClientOperation& operation) const;
   virtual bool only_reads(const ClientCall& call) const { return call.function == row().reader; }
+  // Returns true if the arguments are such values as ModelRow::has_values() means.
+  bool has_values(const ClientCall& call) const;
+  // Returns true if the answer says that the call has stored something.
+  bool has_written(const ClientCall& call) const;
   // Requests are counted by their first words.
   std::string kind_of(std::string_view request) const;
   // Each run has a model of its own, which these two tell of every call. A session is one client

@@ -90,7 +90,9 @@ class TemplateWorkload final : public Workload {
       const bool fits = wanted == Wanted::kAny ||
                         wanted == (one.is_read ? Wanted::kRead : Wanted::kCommand) ||
                         wanted == (one.is_of_watch ? Wanted::kWatch : Wanted::kNoWatch);
-      return fits ? static_cast<uint64_t>(one.weight) : 0;
+      return fits && (!one.is_long || params_.slow_request_us() > 0)
+                 ? static_cast<uint64_t>(one.weight)
+                 : 0;
     };
     uint64_t total = 0;
     for (const RequestTemplate& one : templates_) total += weight_of(one);

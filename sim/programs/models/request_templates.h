@@ -18,6 +18,7 @@ struct RequestTemplate {
   bool is_read = false;
   bool is_sent_at_end = false;
   bool is_of_watch = false;  // each client begins with such a one, and some then rarely send more
+  bool is_long = false;      // only for runs with workload.slow_request_us
 };
 
 struct TemplateStyle {

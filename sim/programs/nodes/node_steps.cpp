@@ -5,19 +5,21 @@
 
 namespace tally::sim {
 
-bool NodeSteps::on_program_step(VirtualTime now, StepType type, std::string_view text) {
+bool NodeSteps::on_program_step(VirtualTime now, const NodeStep& step) {
   constexpr size_t kLineBytesMax = 600;
   constexpr Duration kDyingTime = ms(100);
-  std::string name(text.substr(0, kLineBytesMax));
-  if (type == StepType::kReport) {
+  std::string name(step.name.substr(0, kLineBytesMax));
+  if (step.type == StepType::kReport) {
     const std::string line = without_colours(name);
     name = line_step_name(line);
     if (name.empty()) return false;
     if (line.starts_with("Traceback") || (is_error_line(line) && error_steps_.insert(name).second))
       spared_until_ = now + kDyingTime;
   }
-  const bool waits =
-      take_({.type = type, .name = printable(name), .is_spared = now < spared_until_});
+  const bool waits = take_({.type = step.type,
+                            .name = printable(name),
+                            .socket = step.socket,
+                            .is_spared = now < spared_until_});
   if (waits) waits_at_ = now;
   return waits;
 }

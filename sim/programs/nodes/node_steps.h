@@ -17,7 +17,7 @@ class NodeSteps {
   explicit NodeSteps(std::function<bool(const NodeStep&)> take) : take_(std::move(take)) {}
 
   // See MachineOptions::on_step.
-  bool on_program_step(VirtualTime now, StepType type, std::string_view text);
+  bool on_program_step(VirtualTime now, const NodeStep& step);
   void on_command(const std::string& name);
   // Returns true if the program must wait for a fault that begins at this time.
   bool waits_at(VirtualTime now) const { return now == waits_at_; }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/text.h"
+#include "sim/plan/risks.h"
 #include "sim/programs/search/delay_plans.h"
 #include "sim/replay/story_text.h"
 #include "sim/world/sim_tcp.h"
@@ -41,8 +42,8 @@ ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t numb
         return true;
       }) {
   program_.on_setup_complete([this] { become_ready(); });
-  program_.on_step([this](StepType type, std::string_view text) {
-    return !test_ && steps_.on_program_step(programs_.now(), type, text);
+  program_.on_step([this](const NodeStep& step) {
+    return !test_ && steps_.on_program_step(programs_.now(), step);
   });
   program_.on_delay([this](const auto&... delay) { delays_.on_delay(delay...); });
   program_.on_busy([this](const BusyOrder& order) { delays_.on_busy(order); });
@@ -132,6 +133,7 @@ void ProcessHost::start_program() {
   }
   life_ = {.started_at = programs_.now(),
            .disk_trouble_count = program_.machine().disk_trouble_count()};
+  if (start_count() > 1) life_.inherited_change = program_.machine().last_change();
   if (launch.ready_when.empty()) become_ready();
   notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
   if (!program_.start(start)) refusal_ = "its program cannot be loaded";
@@ -168,6 +170,9 @@ void ProcessHost::run_node() {
   note_disk_trouble();
   if (is_crashing()) return;
   if (!has_process()) return judge_exit();
+  if (life_.phase == Phase::kReady && life_.inherited_change > 0 &&
+      program_.machine().has_unsaved_data(std::exchange(life_.inherited_change, 0)))
+    take_risk(kUnsyncedRestart);
   next = std::min({next, continue_preparing(), continue_watching()});
   next = std::min(next, continue_replacement());
   if (has_process()) set_deadline(std::min(next, continue_operating()));

@@ -60,6 +60,9 @@ class ProcessHost final : public Host {
   // Returns true if the node has answered clients, but not since its last start, although one has
   // asked when it should have been up.
   bool has_fallen_silent() const;
+  void take_risk(std::string_view name, std::span<const NodeId> peers = {}) {
+    take_step({StepType::kRisk, name, peers});
+  }
   // Makes all its files durable.
   void write_back();
   // Returns true during an action or a replacement, and while the operator waits for the program to
@@ -90,6 +93,9 @@ class ProcessHost final : public Host {
   // The class Host explains the following functions.
   void jump_clock(Duration by) override;
   void set_seed(uint64_t seed) override;
+  void choose_loss(Fault::Loss loss) override {
+    program_.machine().lose_all_next(loss == Fault::CONTENTS);
+  }
   std::string damage(const Fault& fault) override;
   bool has_node() const override { return program_.machine().is_running(); }
   bool has_process() const override {
@@ -120,7 +126,8 @@ class ProcessHost final : public Host {
     VirtualTime started_at{};
     uint64_t disk_trouble_count = 0;                  // of the machine
     std::optional<VirtualTime> disk_trouble_at = {};  // when that has last grown
-    uint64_t election = 0;  // NodeRecords::election_count when it last said that it leads
+    uint64_t election = 0;          // NodeRecords::election_count when it last said that it leads
+    uint64_t inherited_change = 0;  // the last one of its former life, until it is up
   };
 
   void create_node() override;

@@ -1,5 +1,5 @@
 // Plans the faults that delay threads or loopback traffic. They last as long as all other faults
-// together, on all nodes, and only a theme switches them on.
+// together, on all nodes, and only a strategy switches them on.
 #pragma once
 
 #include <cstdint>

@@ -16,10 +16,8 @@
 #include "sim/plan/levels.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/step_faults.h"
 #include "sim/programs/search/delay_plans.h"
-#include "sim/programs/search/gray_failures.h"
-#include "sim/programs/search/seed_themes.h"
+#include "sim/programs/search/strategy.h"
 #include "sim/programs/search/test_plans.h"
 #include "sim/world/stages.h"
 
@@ -28,7 +26,6 @@ namespace {
 
 // draw_plan() numbers its faults from 1, and never gets this far.
 constexpr uint64_t kUpgradeFaultId = 2'000'000;
-constexpr uint64_t kFirstStartFaultId = 3'000'000;
 
 bool is_made_by_its_faults(const Scenario& scenario) {
   return !scenario.fault().empty() && scenario.group() != SNAPSHOT &&
@@ -79,38 +76,30 @@ void draw_data_centre(const ParamDrawer& drawer, const ParamDrawer& boot, int64_
   Params::Disk& disk = *params.mutable_disk();
   disk.set_sync_us_max(std::min(slowest_us, drawer.one_of("disk.latency", {500, 2000, 10'000})));
   disk.set_sync_us_min(disk.sync_us_max() / 5);
-  disk.set_written_back(has_stages(params) && drawer.chance("disk.written_back", 85));
+  disk.set_written_back(has_stages(params) && drawer.chance("disk.written_back", 55));
   params.mutable_clock()->set_offset_ms_max(boot.one_of("clock.offset_ms_max", {0, 20, 20, 20}));
   params.mutable_clock()->set_rate_ppm_max(boot.one_of("clock.rate_ppm_max", {0, 100, 500}));
 }
 
-// Each seed switches about half of the kinds off. Returns true if it favours gray failures.
-bool draw_weights(const Subject& subject, const ParamDrawer& drawer, Params& params) {
-  const auto has = [&](FaultKind kind) { return can_be_drawn(subject, params, kind); };
+// Each seed switches about half of the kinds off.
+void draw_weights(const SeedDraw& drawer, Params& params) {
   Params::Faults& faults = *params.mutable_faults();
   std::vector<FaultKind> sure;
   std::vector<FaultKind> all;
   for (const FaultKind kind : random_kinds()) {
-    if (!has(kind)) continue;
+    if (!drawer.allows(kind)) continue;
     // A file lists damage and actions on purpose, and they must not drown among the other kinds.
     const int64_t factor = traits_of(kind).damages_disk || kind == ACTION ? 4 : 1;
-    if (!is_delay(kind))  // which a theme switches on
+    if (!is_delay(kind) && kind != NEW_DISK)  // which strategies switch on
       set_weight(faults, kind, factor * drawer.one_of("own." + fault_name(kind), {0, 0, 1, 4}));
     all.push_back(kind);
     if (traits_of(kind).always_takes_effect) sure.push_back(kind);
   }
   if (sure.empty()) sure = all;
   const auto is_on = [&](FaultKind kind) { return weight_of(faults, kind) > 0; };
-  if (std::ranges::none_of(sure, is_on)) {
+  if (!sure.empty() && std::ranges::none_of(sure, is_on)) {
     set_weight(faults, sure[scale(drawer.bits("own.sure"), sure.size())], 1);
   }
-  // Replicas hide a missing sync from every other fault.
-  if (has(CRASH_ALL) && drawer.chance("faults.crash_all", 25)) faults.set_crash_all(10);
-  if (!std::ranges::all_of(kGrayFailureKinds, has) || !drawer.chance("faults.gray", 33))
-    return false;
-  for (const FaultKind kind : kGrayFailureKinds) set_weight(faults, kind, 1);
-  faults.set_length_ms_max(5 * params.raft().election_timeout_ms());
-  return true;
 }
 
 // The times in a scenario that names no boot count as they do without one. And faults or requests
@@ -123,36 +112,6 @@ int64_t boot_seed_for(const Scenario& asked, uint64_t seed, bool disturbs_first_
   // A boot would be calm, whatever the scenario says.
   if (disturbs_first_start || ((has_times || given.has_network()) && !asked.swarm())) return 0;
   return static_cast<int64_t>(seed / kSeedsPerBoot + 1);
-}
-
-// A first start has few steps, and they come soon. So these faults are short, and most are early.
-void add_first_start_faults(const Subject& subject, uint64_t seed, const Params& params,
-                            std::vector<Fault>& plan) {
-  if (params.faults().first_start() == 0) return;
-  const int64_t election_ms = params.raft().election_timeout_ms();
-  uint64_t fault_id = kFirstStartFaultId;
-  const auto add = [&](int64_t count, std::vector<FaultKind> kinds, bool waits_for_step) {
-    std::erase_if(kinds, [&](FaultKind kind) {
-      return weight_of(params.faults(), kind) == 0 || !can_be_drawn(subject, params, kind);
-    });
-    for (; count > 0 && !kinds.empty(); --count, ++fault_id) {
-      const ParamDrawer drawer(draw(seed, fault_id));
-      const PlanStyle style{.kinds = {kinds[scale(drawer.bits("kind"), kinds.size())]}};
-      int64_t at_ms =
-          drawer.between("at", 1, 1 + 3 * election_ms / drawer.one_of("span", {1, 3, 10, 100}));
-      if (waits_for_step && drawer.chance("from the start", 60)) at_ms = 0;
-      Fault& fault =
-          plan.emplace_back(draw_fault(seed, params, style, fault_id, at_ms, at_ms + election_ms));
-      fault.set_id(std::ssize(plan));
-      fault.mutable_trigger()->set_first_start(true);
-      if (waits_for_step || fault.kind() == CRASH_POINT)
-        aim_at_rare_step(seed, 3 * election_ms, fault);
-    }
-  };
-  add(params.faults().first_start(), {CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION},
-      false);
-  add(std::min<int64_t>(params.faults().rare_paths(), 3),
-      {KILL, KILL, KILL, CRASH, SYNC_FAILS, DISK_FULL}, true);
 }
 
 class ProgramPlanner final : public Planner, public ChosenOracles {
@@ -213,67 +172,69 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
   // Runs are costly, so they are short and dense.
   Params draw_for_servers(const Subject& subject, const Scenario& asked, uint64_t seed) const {
     Params params = calm();
-    const ParamDrawer drawer(seed);
+    const SeedDraw drawer = seed_draw(subject, asked, seed);
+    const std::vector<StrategyRow> rows = rows_for(drawer, asked);
     Params::Faults& faults = *params.mutable_faults();
-    const bool disturbs_first_start = asked.swarm() && drawer.chance("faults.first_start", 12);
-    if (asked.swarm() && setup_->shows_readiness()) {
-      faults.set_first_start(disturbs_first_start ? drawer.between("count", 1, 2) : 0);
-    }
+    const bool disturbs_first_start = !rows.empty() && rows[0].strategy == &kFirstStartFaults;
     params.set_boot_seed(boot_seed_for(asked, seed, disturbs_first_start));
     if (!asked.swarm()) {
       if (!asked.params().has_boot_seed()) adjust(params);
       return params;
     }
     draw_data_centre(
-        drawer,
-        has_stages(params) ? ParamDrawer(static_cast<uint64_t>(params.boot_seed())) : drawer,
+        drawer, ParamDrawer(has_stages(params) ? static_cast<uint64_t>(params.boot_seed()) : seed),
         election_ms(), params);
-    int64_t window_ms = election_ms() * drawer.one_of("duration_ms", {3, 4, 4, 5, 6, 6, 8, 12});
+
     faults.set_calm_start_ms(calm_start_ms(params));
-    faults.set_calm_end_ms(election_ms() / 2);
+    faults.set_calm_end_ms(setup_->test ? 0 : election_ms() / 2);
     faults.set_interval_ms(election_ms() * drawer.one_of("faults.interval_ms", {6, 10, 16}) / 10);
     faults.set_length_ms_max(election_ms() * drawer.one_of("faults.length_ms_max", {1, 3, 4}));
     faults.set_aimed_percent(drawer.one_of("faults.aimed_percent", {0, 0, 30}));
-    const bool is_gray = draw_weights(subject, drawer, params);
-    if (is_gray) window_ms = std::max(window_ms, 6 * election_ms());
-    if (faults.upgrade() > 0) window_ms += election_ms() * node_count();
-    params.set_duration_ms(faults.calm_start_ms() + window_ms + faults.calm_end_ms());
+    draw_weights(drawer, params);
+    drawer.set_window(drawer.one_of("duration_ms", {3, 4, 4, 5, 6, 6, 8, 12}), params);
     Params::Workload& workload = *params.mutable_workload();
     workload.set_names(drawer.one_of("workload.names", {1, 2, 4}));
     workload.set_get_percent(drawer.one_of("workload.get_percent", {30, 50}));
     workload.set_think_us_max(election_ms() *
                               drawer.one_of("workload.think_us_max", {100, 200, 400}));
-    if (!is_gray) draw_themes(subject, *setup_, drawer, params);
+    for (const StrategyRow& row : rows) row.strategy->tune(drawer, params);
+    if (faults.upgrade() > 0)
+      params.set_duration_ms(params.duration_ms() + election_ms() * node_count());
     if (has_own_requests() || setup_->model->traits().spans_keys)
       workload.set_names(workload.names() + 1);
     obey_requests(workload);
     return params;
   }
 
-  std::vector<Fault> draw_faults(const Subject& subject, const Scenario& /*asked*/, uint64_t seed,
+  std::vector<Fault> draw_faults(const Subject& subject, const Scenario& asked, uint64_t seed,
                                  const Params& params) const override {
     if (params.faults().interval_ms() == 0) return {};
-    PlanStyle style = style_of(subject, params);
-    const bool upgrades = std::erase(style.kinds, UPGRADE) > 0;
-    const std::vector<FaultKind> kinds = style.kinds;
-    std::erase_if(style.kinds, is_delay);
-    style.add_details = [&](const FaultDrawer& drawer, uint64_t fault_id, Fault& fault) {
-      add_details(seed, drawer, fault_id, fault);
-    };
-    std::vector<Fault> plan;
-    if (params.faults().rare_paths() == 0 && !has_heavy_load(params) &&
-        std::ranges::all_of(kGrayFailureKinds,
-                            [&](FaultKind one) { return style.has_kind(one); })) {
-      plan = draw_gray_failures(seed, params, style.has_note(NoteKind::became_leader));
+    const SeedDraw drawer = seed_draw(subject, asked, seed);
+    PlanDraft draft(drawer, params);
+    if (draft.begin_ms < draft.end_ms) {
+      const std::vector<StrategyRow> rows = rows_for(drawer, asked);
+      if (!rows.empty()) rows[0].strategy->plan(draft);
+      if (draft.faults.empty()) draft.add_at_random_times(draft.begin_ms);
+      draft.add_at_rare_steps(draft.first_step_ms());
+      draft.ensure_effect();
+      for (size_t i = 1; i < rows.size(); ++i) rows[i].strategy->plan(draft);
     }
-    if (plan.empty()) plan = draw_themed_plan(seed, params, style, can_hit_first_start(params));
-    if (upgrades) add_upgrade(seed, params, plan);
-    if (setup_->shows_readiness()) add_first_start_faults(subject, seed, params, plan);
-    for (const FaultKind kind : kinds) {
+    if (setup_->shows_readiness()) add_first_start_faults(draft);
+    std::vector<Fault> plan = draft.finish();
+    for (const FaultKind kind : style_of(subject, params).kinds) {
+      if (kind == UPGRADE) add_upgrade(seed, params, plan);
       if (is_delay(kind)) add_delays(seed, params, kind, plan);
     }
     fit_to_test(subject, seed, *setup_, params, plan);
     return plan;
+  }
+
+  std::vector<std::string> strategies(const Subject& subject, const Scenario& asked,
+                                      uint64_t seed) const override {
+    std::vector<std::string> names;
+    for (const StrategyRow& row : rows_for(seed_draw(subject, asked, seed), asked))
+      names.emplace_back(row.name);
+    return names;
   }
 
   std::string error_in(const Subject& /*subject*/, const Params& params) const override {
@@ -326,44 +287,19 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
 
   int64_t calm_start_ms(const Params& params) const { return setup_->calm_start(params) / ms(1); }
 
-  // Without `ready_when`, nobody knows if the arguments of `first_start` must be given again.
-  bool can_hit_first_start(const Params& params) const {
-    const auto is_plain = [](const Launch& node) { return node.first_start.empty(); };
-    return !has_stages(params) && !setup_->shows_readiness() &&
-           std::ranges::all_of(setup_->nodes, is_plain);
+  SeedDraw seed_draw(const Subject& subject, const Scenario& asked, uint64_t seed) const {
+    return {ParamDrawer(seed), subject, *setup_, asked.params(), seed};
+  }
+
+  std::vector<StrategyRow> rows_for(const SeedDraw& drawer, const Scenario& asked) const {
+    if (!asked.swarm() || setup_->server_count() == 0) return {};
+    return choose_strategies(drawer);
   }
 
   // The weights of these requests also decide how many are reads.
   void obey_requests(Params::Workload& workload) const {
     if (const auto count = setup_->model->options().key_count) workload.set_names(*count);
     if (has_own_requests() || setup_->model->traits().weighs_reads) workload.set_get_percent(0);
-  }
-
-  void add_details(uint64_t seed, const FaultDrawer& drawer, uint64_t fault_id,
-                   Fault& fault) const {
-    if (fault.kind() == CLOCK_JUMP && fault.by_ms() % 2 == 1) fault.set_by_ms(-fault.by_ms());
-    if (fault.kind() == DISK_FULL) {
-      // Servers write little in a run, and mostly into blocks that they have.
-      const int64_t manner = drawer.between(fault_id, FaultAspect::kFullManner, 1, 8);
-      if (manner > 1) fault.set_room_bytes(0);
-      if (manner > 3) fault.set_copy_on_write(true);
-    }
-    if (fault.kind() == ACTION) {
-      const auto& actions = setup_->actions();
-      const int64_t which =
-          drawer.between(fault_id, FaultAspect::kAction, 0, std::ssize(actions) - 1);
-      fault.set_action(std::next(actions.begin(), which)->first);
-    }
-    if (fault.kind() == NEW_DISK) {
-      fault.clear_period_ms();
-      fault.clear_duration_ms();
-      return;
-    }
-    if (!traits_of(fault.kind()).damages_disk) return;
-    // All damage of a run hits the same minority.
-    const int64_t first = ParamDrawer(seed).between("damaged", 0, node_count() - 1);
-    const int64_t which = drawer.between(fault_id, FaultAspect::kDamage, 1, (node_count() - 1) / 2);
-    fault.mutable_target(0)->set_node((first + which) % node_count() + 1);
   }
 
   // A run has at most one. It begins early, and goes on until all nodes are done.
@@ -399,6 +335,11 @@ void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetu
     // A scenario may have a partition of a single node, to cut off the clients.
     subject.faults.insert(kind);
     if (std::ssize(setup->nodes) >= traits_of(kind).nodes_min) declare_fault(subject, kind);
+  }
+  if (!setup->has_free_clients) {
+    subject.faults.insert(IDLE);
+    declare(subject, {"workload.slow_request_us"});
+    if (setup->model->row().has_values()) declare(subject, {"workload.value_bytes_max"});
   }
   subject.notes = {NoteKind::recovered};
   if (std::ranges::any_of(setup->nodes,

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/plan/plan.h"
+#include "sim/plan/risks.h"
 #include "sim/programs/search/shrink_busy.h"
 #include "sim/programs/search/shrink_delays.h"
 #include "sim/programs/search/shrink_suspects.h"
@@ -116,6 +117,8 @@ void calm_down_test(RunSpec& spec) {
   calm.set_duration_ms(spec.params.duration_ms());
   calm.mutable_faults()->set_damage_majority(spec.params.faults().damage_majority());
   calm.mutable_workload()->set_pipeline(spec.params.workload().pipeline());
+  calm.mutable_workload()->set_value_bytes_max(spec.params.workload().value_bytes_max());
+  calm.mutable_workload()->set_slow_request_us(spec.params.workload().slow_request_us());
   if (spec.operations.empty()) *calm.mutable_workload() = spec.params.workload();
   *calm.mutable_network() = spec.params.network();
   *calm.mutable_tcp() = spec.params.tcp();
@@ -212,7 +215,32 @@ class ProgramSteps {
     };
     const Change cut = both(both(listed, begun), ending_at(end_ms));
     try_first(Changes{both(timed, cut), cut, both(listed, begun), listed, begun});
+    pin_risks();
     share_boot();
+    try_each(
+        Changes{[](RunSpec& spec) { spec.params.mutable_workload()->set_value_bytes_max(0); },
+                [](RunSpec& spec) { spec.params.mutable_workload()->set_slow_request_us(0); }});
+  }
+
+  // A fault then waits for the risk that it has met, whichever earlier ones are removed.
+  void pin_risks() {
+    const RunRecord record = best_result_.record;
+    const auto pinned = [&](int64_t margin_ms) -> Change {
+      return [&record, margin_ms](RunSpec& spec) {
+        for (size_t i = 0; const int64_t begun_ns : record.begun_ns()) {
+          Fault& fault = spec.plan[i++];
+          if (!waits_for_risk(fault) || begun_ns < 0) continue;
+          Trigger& trigger = *fault.mutable_trigger();
+          trigger.set_from_ms(
+              std::max<int64_t>(0, begun_ns / kMillion - trigger.after_ms() - margin_ms));
+          if (!trigger.first_start()) trigger.clear_deadline_ms();
+          StepSeen& step = *trigger.mutable_when()->mutable_step();
+          step.clear_count();
+          if (step.name() == kRareEarlyAnswer) step.set_name(std::string(kEarlyAnswer));
+        }
+      };
+    };
+    try_first(Changes{pinned(timeout_ms() / 50), pinned(0)});
   }
 
   // A scenario may have no boot that its variations could share.
@@ -246,8 +274,8 @@ class ProgramSteps {
 
   void reduce_faults() {
     step_ = "remove faults";
-    if (best_.plan.size() > 3)
-      try_without_parts(std::vector(best_.plan), (best_.plan.size() + 1) / 2);
+    for (size_t size = best_.plan.size(); (size = std::min(size, best_.plan.size()) / 2) > 1;)
+      try_without_parts(std::vector(best_.plan), size);
     try_without_parts(std::vector(best_.plan), 1);
   }
 

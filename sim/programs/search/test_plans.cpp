@@ -57,9 +57,10 @@ void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& para
     window += window + kDelayPerCall * static_cast<int64_t>(subject.calm_test->call_count);
   if (setup.server_count() == 0) window += ms(2000);  // for the delays of fit_to_calls()
   const int64_t window_ms = std::min(window, 2 * kTestTimeMax) / ms(1) + 1;
-  params.set_duration_ms(setup.calm_start(params) / ms(1) + window_ms);
+  params.set_duration_ms(setup.calm_start(params) / ms(1) + window_ms +
+                         params.faults().calm_end_ms());
   Params::Faults& faults = *params.mutable_faults();
-  faults.set_calm_end_ms(0);
+
   faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 3 + 1));
 }
 
