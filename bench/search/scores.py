@@ -33,8 +33,9 @@ def table(title: str, rows: list[Row]) -> Iterator[str]:
     width = max(len(title), *(len(row.bug.name) for row in rows))
     yield f"{title:{width}} per CPU min failing seeds CPU s  strategies of the failing seeds"
     for row in rows:
-        counts = collections.Counter(name for find in row.finds for name in find.strategies)
-        notes = [f"{name} {count}" for name, count in counts.most_common()]
+        mains = collections.Counter(find.strategies[0] for find in row.finds)
+        additions = collections.Counter(name for find in row.finds for name in find.strategies[1:])
+        notes = [f"{name} {count}" for name, count in mains.most_common() + additions.most_common()]
         if row.outcome.unjudged_count:
             notes.append(f"({row.outcome.unjudged_count} without a verdict)")
         yield (f"{row.bug.name:{width}} {row.rate:11.1f} {len(row.finds):7} "

@@ -68,6 +68,11 @@ void SeedDraw::set_window(int64_t timeouts, Params& params) const {
                          params.faults().calm_end_ms());
 }
 
+void SeedDraw::hurry_sometimes(Params& params) const {
+  if (setup.clients.empty() && chance("hurry", 25))
+    params.mutable_workload()->set_think_us_max(timeout_ms * 40);
+}
+
 void SeedDraw::set_weights(std::span<const KindWeight> weights, Params& params) const {
   for (const FaultKind kind : setup.faults) {
     if (!traits_of(kind).damages_disk && kind != UPGRADE)

@@ -38,6 +38,8 @@ struct SeedDraw : ParamDrawer {
 
   // Faults go on for so many election timeouts.
   void set_window(int64_t timeouts, Params& params) const;
+  // Some steps come only after hundreds of writes, which are cheap with the built-in client.
+  void hurry_sometimes(Params& params) const;
   // Switches all other kinds off, except for damage and upgrades, which a file lists on purpose.
   void set_weights(std::span<const KindWeight> weights, Params& params) const;
 };

@@ -36,7 +36,7 @@ constexpr StrategyRow kMainStrategies[] = {
     {"long transactions", 25, &kLongTransactions},
 };
 
-// A seed has any number of these. The shares are percentages. Each sets only its own parameter.
+// A seed has any number of these. The shares are percentages.
 constexpr StrategyRow kAdditions[] = {
     // It costs a correct server nothing.
     {"early answer", 100, &kAfterEarlyAnswer},

@@ -19,6 +19,7 @@ void tune_steps(const SeedDraw& draw, Params& params) {
       {RESET_CLIENTS, 1}, {ACTION, draw.one_of("steps.action", {0, 40, 80})}};
   draw.set_weights(weights, params);
   draw.set_window(draw.one_of("steps.window", {4, 5, 6, 8}), params);
+  draw.hurry_sometimes(params);
   params.mutable_faults()->set_rare_paths(draw.one_of("faults.rare_paths", {3, 6, 12, 20}));
   params.mutable_faults()->set_aimed_percent(0);
 }

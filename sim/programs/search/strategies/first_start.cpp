@@ -18,7 +18,14 @@ void tune_first_start(const SeedDraw& draw, Params& params) {
     params.mutable_faults()->set_rare_paths(draw.one_of("first_start.steps", {3, 6, 6}));
   }
   if (draw.setup.shows_readiness()) params.mutable_faults()->set_first_start(1);
-  draw.set_window(2, params);
+  draw.set_window(draw.setup.shows_readiness() ? 3 : 5, params);
+}
+
+// Nothing has written back what the first start has left unsynced.
+void plan_first_start(PlanDraft& plan) {
+  plan.add_at_random_times(plan.begin_ms);
+  if (kLastPowerLoss.fits(plan.draw) && plan.draw.chance("first_start.loss", 60))
+    kLastPowerLoss.plan(plan);
 }
 
 void add_in_first_start(std::vector<FaultKind> kinds, bool waits_for_step, PlanDraft& plan) {
@@ -52,6 +59,6 @@ void add_first_start_faults(PlanDraft& plan) {
                        true, plan);
 }
 
-const Strategy kFirstStartFaults = {first_start_fits, tune_first_start};
+const Strategy kFirstStartFaults = {first_start_fits, tune_first_start, plan_first_start};
 
 }  // namespace tally::sim

@@ -19,7 +19,9 @@ void tune_load(const SeedDraw& draw, Params& params) {
   params.set_event_count_max(10 * params.event_count_max());
   params.mutable_faults()->set_length_ms_max(draw.timeout_ms);
   Params::Workload& workload = *params.mutable_workload();
-  const int64_t count = draw.one_of("load.requests", {2000, 2000, 6000});
+  // A request of a client program costs at least twice as much.
+  const int64_t count =
+      draw.one_of("load.requests", {2000, 2000, 6000}) / (draw.setup.clients.empty() ? 1 : 2);
   workload.set_think_us_max(1 + 2000 * params.duration_ms() * workload.clients() / count);
   workload.set_get_percent(10);
   workload.set_names(4);
