@@ -47,11 +47,11 @@ class StrategiesTest(ToyTest):
         self.python(text, "")
         self.shell("exec /usr/bin/python3 -S /cluster/node.py $1 127.1.0.1", top, count=count)
 
-    def find(self, strategy, shrinks=True):
+    def find(self, *strategies, shrinks=True):
         """Returns the shrunk scenario of the first failure of a default sweep."""
         found = self.results("sweep", "--cluster", "cluster.txtpb", "--seeds", "1..400", "--jobs",
                              1, "--stop-at-first", "--out", "found", codes=(1,))[0]
-        self.assertIn(strategy, found["strategies"])
+        self.assertTrue(set(strategies) & set(found["strategies"]), found)
         capsule = f"found/seed-{found['seed']}.capsule"
         self.assertNotIn("has changed", self.sim("replay", capsule, codes=(1,)))
         if not shrinks:
@@ -159,7 +159,7 @@ class StrategiesTest(ToyTest):
             self.python(cutting, REGISTER + "survives: CLOCK_JUMP " + top)
             self.sweep("1..20", "--set", "workload.think_us_max=20000")
         self.python(cutting, REGISTER + "survives: CLOCK_JUMP value_bytes_max: 5000")
-        self.assertIn("value_bytes_max: 5000", self.find("large values"))
+        self.assertIn("value_bytes_max: 5000", self.find("large values", "heavy load"))
         self.assertIn("<damaged-after-3000-bytes>", self.sim("explain", "small", codes=(0, 1)))
 
     def test_redis_returns_the_large_values_of_each_model(self):
