@@ -89,13 +89,16 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
   std::string help;
   if (trial.stops_sweep) {
     if (result.digest != 0) help = last_log_lines(spec);
-    help += result.is_unsupported()
-                ? "This is a limit of the simulator, and says nothing about the programs.\n"
-            : spec.subject.source.command
-                ? "Check the command, and pass the variables that it needs with --env.\n"
-                : "Check the commands, the ports and the model in the cluster file, and the "
-                  "answers of its clients. If they are right, the servers have a bug that needs no "
-                  "fault.\n";
+    help +=
+        result.is_unsupported()
+            ? "This is a limit of the simulator, and says nothing about the programs.\n"
+        : !result.violation && spec.params.duration_ms() < spec.params.raft().election_timeout_ms()
+            ? "The run may be too short: check duration_ms.\n"
+        : spec.subject.source.command
+            ? "Check the command, and pass the variables that it needs with --env.\n"
+            : "Check the commands, the ports and the model in the cluster file, and the "
+              "answers of its clients. If they are right, the servers have a bug that needs no "
+              "fault.\n";
   }
   trial.failure = fmt::format("{}  {}\n{}replay: {}\n", head, message_of(result), help, replay);
   trial.shown_failure = sim::wrapped_lines(program_name() + ": " + head) +

@@ -53,7 +53,8 @@ std::map<std::string, uint64_t> Coverage::counts(bool has_server_runs) const {
                              traits_of(kind).group == sim::FaultGroup::kServer;
     const uint64_t count = faults_[static_cast<size_t>(kind)];
     if (count > 0 || fired_.contains(kind) ||
-        (can_be_drawn(subject_, largest, kind) && !lacks_level)) {
+        (can_be_drawn(subject_, largest, kind) && !lacks_level &&
+         subject_.parameters.contains("faults." + fault_name(kind)))) {
       all["fault_" + fault_name(kind)] = count;
     }
   }

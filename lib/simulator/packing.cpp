@@ -14,7 +14,7 @@ namespace {
 void list_fields(auto& each, RunOrder& order) {
   sim::RunSpec& spec = order.spec;
   each(order.stage, spec.seed, spec.params, spec.plan, spec.healed, spec.noise, spec.operations,
-       spec.redraw, spec.record, spec.waits_for_recovery, spec.sought_clause);
+       spec.redraw, spec.record, spec.waits_for_recovery, spec.sought_clause, spec.strategies);
 }
 void list_fields(auto& each, sim::RunResult& run) {
   each(run.verdict, run.reason, run.violation, run.seed, run.digest, run.checkpoints, run.marks,

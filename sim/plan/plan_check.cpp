@@ -1,4 +1,5 @@
 // Checks a fault plan. Each error message names the fault and the field that is wrong.
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,6 +13,7 @@
 #include "core/text.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/risks.h"
 
 namespace tally::sim {
 namespace {
@@ -303,9 +305,21 @@ PlanError program_field_error(const Subject& subject, const Fault& fault) {
                                                      : "";
   if (!field.empty() && !subject.has_wall_clock)
     return {fmt::format("has {}, which needs a cluster file", field), field};
-  if (fault.one_connection() && (!fault.trigger().when().has_step() || fault.has_silence()))
-    return {"has one_connection, so it needs a step on a socket as its trigger, and no silence",
-            field};
+  const StepSeen& step = fault.trigger().when().step();
+  if (waits_for_risk(fault) && std::ranges::count(kRisks, step.name()) == 0) {
+    return {fmt::format("waits for a risk that does not exist; choose among '{}'",
+                        fmt::join(kRisks, "', '")),
+            "trigger.when.step.name"};
+  }
+  if (!fault.one_connection()) return {};
+  if (fault.has_silence()) return {"has one_connection, so it cannot have silence", "silence"};
+  if (!step.has_pick() && !step.name().starts_with("send ") &&
+      !step.name().starts_with("receive ")) {
+    return {
+        "has one_connection, so its trigger must be a step on a socket, such as 'send 1 as client "
+        "of port 7000'",
+        field};
+  }
   return {};
 }
 

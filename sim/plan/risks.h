@@ -18,6 +18,11 @@ inline constexpr std::string_view kThinEarlyAnswer = "risk thin early answer";
 inline constexpr std::string_view kUnsyncedRestart = "risk unsynced restart";
 // A file has got a new name that can reach the disk before its contents do.
 inline constexpr std::string_view kUnsyncedRename = "risk unsynced rename";
+// A program learns that a sync has failed, and may go on as if it had not.
+inline constexpr std::string_view kFailedSync = "risk failed sync";
+
+inline constexpr std::string_view kRisks[] = {kEarlyAnswer,     kRareEarlyAnswer, kThinEarlyAnswer,
+                                              kUnsyncedRestart, kUnsyncedRename,  kFailedSync};
 
 inline bool waits_for_risk(const Fault& fault) {
   return fault.trigger().when().step().name().starts_with("risk ");

@@ -136,11 +136,10 @@ std::function<int64_t()> Call::begin_sync(const InodePtr& inode, SyncScope scope
                                           int64_t result) const {
   kernel.tell_use(TextUse::Kind::kSync, process, inode);
   return [=, seen = std::move(seen_error_count), is_of_program = process.command == 0,
-          &count = kernel.disk_trouble_count,
-          sync = kernel.volume.begin_sync(inode, scope)]() -> int64_t {
+          &own_kernel = kernel, sync = kernel.volume.begin_sync(inode, scope)]() -> int64_t {
     if (!sync->has_value()) return kWaits;
     const bool has_unseen = inode && *seen != inode->stored.error_count;
-    if (is_of_program && (has_unseen || **sync != 0)) ++count;
+    if (is_of_program && (has_unseen || **sync != 0)) own_kernel.after_failed_sync();
     if (!has_unseen) return **sync == 0 ? result : **sync;
     *seen = inode->stored.error_count;
     inode->stored.has_unseen_error = false;

@@ -256,9 +256,10 @@ struct Kernel {
                      const Found* to = nullptr);
   // `count` is that of the earlier steps with this verb on the socket.
   void before_transfer(std::string_view verb, TcpSocket socket, int& count);
-  // These two come after the effect.
+  // These come after the effect.
   void after_line(std::string_view line);
   void after_rename(const Inode& inode, bool replaces);
+  void after_failed_sync();
   // Tells MachineOptions::on_text. `number` is the descriptor that has got `bytes`.
   void tell_use(TextUse::Kind kind, const Process& process, const InodePtr& file, int number = -1,
                 std::string_view bytes = {}) const;

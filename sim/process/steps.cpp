@@ -61,6 +61,12 @@ void Kernel::after_line(std::string_view line) {
   if (may_take_step && options.on_step({.name = line})) step_stop = {current->tid, false};
 }
 
+// The thread need not wait: the risk lies in what it does next.
+void Kernel::after_failed_sync() {
+  ++disk_trouble_count;
+  if (options.on_step) options.on_step({StepType::kRisk, kFailedSync});
+}
+
 void Kernel::after_rename(const Inode& inode, bool replaces) {
   if (!options.on_step || !volume.name_can_overtake(inode, replaces) ||
       current->process->command != 0)

@@ -5,7 +5,6 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "sim/plan/plan.h"
-#include "sim/plan/risks.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {
@@ -292,7 +291,8 @@ void World::fill_counts() {
     result_.work.steps = faults_.step_table();
   for (size_t i = 0; const int64_t begun_ns : faults_.begun_ns()) {
     const Fault& fault = spec_.plan[i++];
-    if (begun_ns >= 0 || !fault.trigger().when().step().has_name() || waits_for_risk(fault))
+    // A strategy waits for steps that most runs never take.
+    if (begun_ns >= 0 || !fault.trigger().when().step().has_name() || !spec_.strategies.empty())
       continue;
     result_.remarks[fmt::format("fault {} did not begin {}", fault.id(),
                                 trigger_text(fault.trigger()))] = 1;

@@ -63,12 +63,13 @@ class AssertionsTest(ClusterTest):
 
     def test_shards_merge_their_tables(self):
         cluster = self.cluster(FORGETFUL, more=SOON + "survives: [CRASH]")
+        # The bug lies in what the boot leaves unsynced.
+        sweep = "sweep", "--cluster", cluster, "--seeds", "1..6", "--set", "disk.written_back=false"
         for shard in "1/2", "2/2":
-            said = self.sim("sweep", "--cluster", cluster, "--seeds", "1..6", "--shard", shard,
-                            "--out", "found", "--verbose", codes=(0, 1))
+            said = self.sim(*sweep, "--shard", shard, "--out", "found", "--verbose", codes=(0, 1))
         self.assertRegex(said, r"untested +0 +3  sometimes: pigs fly")
         merged = self.results("merge", "found", codes=(1,))[-1]
-        whole = self.results("sweep", "--cluster", cluster, "--seeds", "1..6", codes=(1,))[-1]
+        whole = self.results(*sweep, codes=(1,))[-1]
         self.assertEqual(merged["properties"], whole["properties"])
         self.assertEqual({one["message"]: one["state"] for one in whole["properties"]}, {
             "the disk: keeps its data": "failed", "starts again": "held", "pigs fly": "untested",

@@ -54,7 +54,7 @@ class JunitTest(ClusterTest):
 
     def test_each_property_has_one_case_and_a_failed_one_has_its_story(self) -> None:
         cases = self.report("sweep", *FORGETFUL, "--seeds", "1..4", "--out", "found",
-                            "--shrink", "2m", code=1)
+                            "--set", "disk.written_back=false", "--shrink", "2m", code=1)
         self.assertEqual({name: child.tag for name, child in cases.items()}, {
             LOSS: "failure", "always: it starts": "system-out", "sometimes: pigs fly": "skipped",
             COMPLETE: "system-out"})

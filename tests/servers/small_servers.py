@@ -98,11 +98,11 @@ if ROLE == "client":
             print("unknown")
     sys.exit()
 lock = _thread.allocate_lock()
-if os.path.exists("writes"):
-    with open("writes", encoding="ascii") as saved:
-        lines = saved.read().split("\n")
-    os.sync()
-    writes.update(line for line in lines if line.endswith(" ."))
+with open("writes", "a+", encoding="ascii") as saved:
+    saved.seek(0)
+    lines = saved.read().split("\n")
+os.sync()
+writes.update(line for line in lines if line.endswith(" ."))
 if ROLE != "log" and FLAW != "mute":
     _thread.start_new_thread(gossip, ())
 server = socket.create_server(("0.0.0.0", 7000))

@@ -98,6 +98,24 @@ class StrategiesTest(ToyTest):
         self.assertEqual(self.risks(plan), {"unsynced restart": 1})
         self.assertIn("kind: KILL", self.find("unsynced restart"))
 
+    def test_a_failed_sync_is_a_risk_and_a_risk_that_is_not_taken_gets_a_remark(self):
+        self.store(save=f"import contextlib\n            with contextlib.suppress(OSError): {SYNC}")
+        plan = operations("write k0 1") + at_step("CRASH", 'name: "risk failed sync"')
+        self.assertEqual(self.risks(plan), {})
+        self.assertIn("did not begin", str(self.result["remarks"]))
+        self.assertEqual(self.risks(plan + at_step("SYNC_FAILS", 'name: "sync log"'))["failed sync"],
+                         1)
+        self.assertIn("linearizability", self.result["violation"]["fingerprint"])
+
+    def test_steps_that_cannot_come_are_refused(self):
+        self.without_clients("", count=2)
+        for plan, error in [
+                (at_step("CRASH", 'name: "risk early"'), "a risk that does not exist"),
+                (at_step("RESET_LINKS", 'name: "sync log"', "one_connection: true"), "on a socket"),
+                ("fault { kind: IDLE trigger { at_ms: 1 } }", "needs clients")]:
+            self.assertIn(error, self.sim("run", "--cluster", "cluster.txtpb", "--scenario",
+                                          self.story(plan), codes=(2,)))
+
     def test_a_name_survives_without_its_contents(self):
         script = ("[ -e state ] && [ ! -s state ] && echo error: empty && exit 1\n"
                   "echo is up; sleep 0.1; echo x > new; %s mv new state; sync; sleep 100")
@@ -210,7 +228,7 @@ class StrategiesTest(ToyTest):
                 (REGISTER + "value_bytes_max: -1", "", "value_bytes_max"),
                 ('model: "counter" value_bytes_max: 100', "", "is for the models"),
                 (REGISTER, fault("KILL", 1, more="loses: CONTENTS"), "kill does not take"),
-                (REGISTER, fault("RESET_LINKS", 1, more="one_connection: true"), "needs a step")):
+                (REGISTER, fault("RESET_LINKS", 1, more="one_connection: true"), "on a socket")):
             self.python("", top, count=2)
             self.assertIn(error, self.sim("run", "--cluster", "cluster.txtpb", "--scenario",
                                           self.story(plan), codes=(2,)))

@@ -79,10 +79,11 @@ TEST(Subject, PlansUseAllThatItHasAndNothingElse) {
         kinds.insert(fault.kind());
         if (fault.trigger().when().has_note())
           notes.insert(*parse_note_kind(fault.trigger().when().note().name()));
-        aims_at_leader |= fault.target(0).has_role() && fault.target(0).role() == LEADER;
+        aims_at_leader |= fault.target_size() > 0 && fault.target(0).has_role() &&
+                          fault.target(0).role() == LEADER;
       }
     }
-    EXPECT_EQ(kinds, (std::set{KILL, PAUSE, PARTITION, STALL_THREADS, STOP}))
+    EXPECT_EQ(kinds, (std::set{KILL, PAUSE, PARTITION, STALL_THREADS, STOP, IDLE}))
         << "a ring needs four";
     EXPECT_THAT(notes, testing::UnorderedElementsAreArray(subject.notes));
     EXPECT_EQ(aims_at_leader, shows_leader);
@@ -93,7 +94,7 @@ TEST(Subject, SomeNodesAreSlowBeforeTheyHang) {
   const Subject subject = some_programs({KILL, PAUSE, PARTITION, SLOW_LINK});
   const auto count_with = [&](const std::string& partitions) {
     int count = 0;
-    for (uint64_t seed = 1; seed <= 40; ++seed) {
+    for (uint64_t seed = 1; seed <= 100; ++seed) {
       const RunSpec spec = drawn_for(subject, seed,
                                      {"faults.slow_link=1", "faults.pause=1", partitions,
                                       "faults.length_ms_max=3500", "duration_ms=60000"});
@@ -168,7 +169,7 @@ TEST(Subject, DamageIsDrawnForOneMinority) {
   for (uint64_t seed = 1; seed <= 100; ++seed) {
     std::set<int64_t> nodes;
     for (const Fault& fault : drawn_for(subject, seed, {"faults.aimed_percent=0"}).plan) {
-      if (fault.kind() != KILL) nodes.insert(fault.target(0).node());
+      if (fault.kind() != KILL && fault.kind() != IDLE) nodes.insert(fault.target(0).node());
     }
     count_max = std::max(count_max, nodes.size());
   }

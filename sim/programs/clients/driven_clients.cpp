@@ -148,6 +148,8 @@ class DrivenClients final : public ProgramClients {
     if (!step.answer && one.sent_at && due_at(one) <= now) step.answer = one.driver->abandon();
     if (step.answer) {
       step.answer->text = padding_.without(std::move(step.answer->text));
+      if (padding_.has_seen_damage())
+        findings_.remark_once("a large value (see value_bytes_max) comes back changed or cut");
       end_request(one, *step.answer);
     }
     one.alarm.set(programs_.env.queue, one.client, std::min(step.next, due_at(one)));

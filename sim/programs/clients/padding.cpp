@@ -47,7 +47,7 @@ ClientCall Padding::with(ClientCall call, size_t bytes_max) {
   return call;
 }
 
-std::string Padding::without(std::string answer) const {
+std::string Padding::without(std::string answer) {
   if (!is_used()) return answer;
   std::string plain;
   for (std::string_view rest = answer; !rest.empty();) {
@@ -64,6 +64,7 @@ std::string Padding::without(std::string answer) const {
       length = static_cast<size_t>(std::ranges::find_if_not(rest, is_padding) - rest.begin());
       const auto intact = std::ranges::mismatch(rest, padded_.at(known->second)).in1 - rest.begin();
       plain += fmt::format("<damaged-after-{}-bytes>", intact);
+      has_seen_damage_ = true;
     }
     rest.remove_prefix(length);
   }

@@ -15,7 +15,8 @@ class Padding {
   // Puts capital letters before some arguments. Equal values always get the same ones.
   ClientCall with(ClientCall call, size_t bytes_max);
   // A value that is not exactly as it was sent stays one that no client has written.
-  std::string without(std::string answer) const;
+  std::string without(std::string answer);
+  bool has_seen_damage() const { return has_seen_damage_; }
   bool is_used() const { return !values_by_head_.empty(); }
 
  private:
@@ -24,6 +25,7 @@ class Padding {
   std::map<std::string, std::string> padded_;  // by the value
   std::map<std::string, std::string> values_by_head_;
   size_t total_bytes_ = 0;
+  bool has_seen_damage_ = false;
 };
 
 }  // namespace tally::sim

@@ -112,6 +112,7 @@ class ClusterReader : public FieldReader {
   std::string kind_error(FaultKind kind) const {
     if (server_count() == 0 && std::ranges::count(kLoneTestFaults, kind) == 0)
       return "a test without servers meets only DELAY_THREADS, BUSY and SLOW_LOOPBACK";
+    if (kind == IDLE) return "IDLE only holds back requests, and belongs in no list of faults";
     if (kind == ACTION) return file_.action().empty() ? "the fault ACTION needs an `action`" : "";
     if (kind == UPGRADE) return has_upgrade() ? "" : "the fault UPGRADE needs nodes with `upgrade`";
     if (kind == NEW_DISK) {

@@ -258,6 +258,8 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     if (fault.kind() == NEW_DISK && !setup_->replaces_members()) {
       return {"is a NEW_DISK, but no node has `remove_member` and `add_member`", "kind"};
     }
+    if (fault.kind() == IDLE && setup_->has_free_clients)
+      return {"is an IDLE, which needs clients that get their requests from the simulator", "kind"};
     if (fault.kind() == BIT_ROT && fault.has_aim()) {
       return {"has aim, which needs the files of Tally", "aim"};
     }
