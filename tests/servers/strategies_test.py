@@ -103,8 +103,8 @@ class StrategiesTest(ToyTest):
         plan = operations("write k0 1") + at_step("CRASH", 'name: "risk failed sync"')
         self.assertEqual(self.risks(plan), {})
         self.assertIn("did not begin", str(self.result["remarks"]))
-        self.assertEqual(self.risks(plan + at_step("SYNC_FAILS", 'name: "sync log"'))["failed sync"],
-                         1)
+        plan += at_step("SYNC_FAILS", 'name: "sync log"')
+        self.assertEqual(self.risks(plan)["failed sync"], 1)
         self.assertIn("linearizability", self.result["violation"]["fingerprint"])
 
     def test_steps_that_cannot_come_are_refused(self):
