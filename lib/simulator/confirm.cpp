@@ -94,6 +94,8 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
             ? "This is a limit of the simulator, and says nothing about the programs.\n"
         : !result.violation && spec.params.duration_ms() < spec.params.raft().election_timeout_ms()
             ? "The run may be too short: check duration_ms.\n"
+        : spec.subject.source.compose.has_config()
+            ? "Check that the project and its tests work in Docker, without the internet.\n"
         : spec.subject.source.command
             ? "Check the command, and pass the variables that it needs with --env.\n"
             : "Check the commands, the ports and the model in the cluster file, and the "
@@ -208,7 +210,8 @@ Trial try_without_faults(const SweepOptions& options) {
     std::fflush(stdout);
   }
   if (may_go_on) {
-    if (const std::string names = sim::isolated_nodes_text(trial.activity); !names.empty()) {
+    if (const std::string names = sim::isolated_nodes_text(trial.activity);
+        !names.empty() && !options.subject.source.compose.has_config()) {
       fmt::print(stderr, "{}",
                  sim::wrapped(
                      program_name() + ": ",

@@ -174,6 +174,7 @@ std::string scenario_difference_text(const sim::Capsule& a, const sim::Capsule& 
     scenario.clear_name();
     scenario.clear_cluster();
     scenario.clear_command();
+    scenario.clear_compose();
     const std::string text = scenario_text(scenario);
     std::vector<std::string> lines;
     for (size_t begin = 0; begin < text.size();) {

@@ -33,8 +33,8 @@ CLI::Validator is_time_ms() {
 void add_cluster(CLI::App& command, std::string& path) {
   command
       .add_option("--cluster", path,
-                  "Simulate the unmodified programs that this file describes. Capsules and shrunk "
-                  "scenarios remember it")
+                  "Simulate the unmodified programs of this cluster file or compose file. Capsules "
+                  "and shrunk scenarios remember it")
       ->type_name("FILE")
       ->check(with_advice(non_empty_name(), "give the path of a cluster file"));
 }
@@ -43,7 +43,8 @@ void add_test_flags(CLI::App& command, std::vector<std::string>& variables) {
   command
       .add_option("--env", variables,
                   "In place of --cluster, end the line with '-- COMMAND' to simulate an existing "
-                  "test. It gets PATH and HOME, and this variable. Can be given several times")
+                  "test. It gets PATH and HOME, and this variable. A compose file gets it too. Can "
+                  "be given several times")
       ->type_name("NAME[=VALUE]")
       ->allow_extra_args(false);
 }

@@ -30,10 +30,10 @@ int usage_error(const std::string& message) {
 }
 
 std::vector<std::string> SubjectChoice::words() const {
-  if (!source.file.empty()) return {"--cluster", source.file};
   std::vector<std::string> all;
-  if (!source.command) return all;
+  if (!source.file.empty()) all = {"--cluster", source.file};
   for (const std::string& variable : variables) all.insert(all.end(), {"--env", variable});
+  if (!source.command) return all;
   all.emplace_back("--");
   all.insert(all.end(), source.command->argument().begin(), source.command->argument().end());
   return all;
@@ -102,7 +102,7 @@ std::string open_subject(const SubjectChoice& choice, const sim::ClusterSource& 
     if (said.insert(warning).second)
       fmt::print(stderr, "{}", sim::wrapped(program_name() + ": ", "warning: " + warning));
   }
-  loaded.subject.source = source;
+  loaded.subject.source.command = source.command;
   if (source.command) return {};
   std::error_code ignored;
   const fs::path whole = fs::absolute(source.file, ignored);
@@ -121,13 +121,17 @@ std::string fit_to_subject(LoadedRun& loaded) {
 }
 
 // Looks near `file` for a cluster file that has moved with it. Returns "" if there is none.
-std::string moved_cluster_file(const fs::path& file, const fs::path& cluster) {
+std::string moved_cluster_file(const fs::path& file, const fs::path& cluster, bool has_project) {
   std::error_code ignored;
   for (const fs::path& tail :
        {cluster.parent_path().filename() / cluster.filename(), cluster.filename()}) {
     for (const char* folder : {".", ".."}) {
       const fs::path path = (file.parent_path() / folder / tail).lexically_normal();
-      if (fs::is_regular_file(path, ignored)) return path;
+      // A capsule can stand in for a compose file.
+      if (fs::is_regular_file(path, ignored) ||
+          (has_project && path.extension() != ".txtpb" &&
+           fs::exists(path.parent_path() / "images.tar", ignored)))
+        return path;
     }
   }
   return {};
@@ -247,8 +251,13 @@ std::string load_for(const sim::Subject& subject, const std::string& name_or_fil
 
 std::string load(const SubjectChoice& choice, const std::string& name_or_file, LoadedRun& loaded) {
   if (!choice.source.empty()) {
+    sim::ClusterSource source = choice.source;
+    if (read_run(name_or_file, loaded).empty()) {
+      source.compose = loaded.scenario.compose();
+      source.compose.MergeFrom(choice.source.compose);
+    }
     loaded = LoadedRun();
-    const std::string error = open_subject(choice, choice.source, loaded);
+    const std::string error = open_subject(choice, source, loaded);
     return error.empty() ? load_for(sim::Subject(loaded.subject), name_or_file, loaded) : error;
   }
   std::string error = load_for(choice.built_in, name_or_file, loaded);
@@ -259,7 +268,7 @@ std::string load(const SubjectChoice& choice, const std::string& name_or_file, L
   if (!error.empty() || !loaded.scenario.has_cluster()) return error;
   std::string path = loaded.scenario.cluster();
   if (std::error_code ignored; choice.open_cluster != nullptr && !fs::exists(path, ignored)) {
-    const std::string moved = moved_cluster_file(name_or_file, path);
+    const std::string moved = moved_cluster_file(name_or_file, path, loaded.scenario.has_compose());
     // A capsule with images, which are its inputs without a hash, is meant to travel.
     const bool travels =
         loaded.capsule && std::ranges::count(loaded.capsule->input(), 0U, &sim::RunInput::hash) > 0;
@@ -270,8 +279,17 @@ std::string load(const SubjectChoice& choice, const std::string& name_or_file, L
     }
     path = moved;
   }
+  if (std::error_code ignored; loaded.scenario.has_compose()) {
+    const std::string near = moved_cluster_file(name_or_file, path, /*has_project=*/false);
+    if (!near.empty() && !fs::equivalent(near, path, ignored)) {
+      fmt::print(stderr, "{}",
+                 sim::wrapped(program_name() + ": ",
+                              fmt::format("warning: this runs {}; for its copy, add --cluster {}",
+                                          printable(path), shell_word(near))));
+    }
+  }
   loaded.subject = {};
-  return open_subject(choice, {path}, loaded);
+  return open_subject(choice, {.file = path, .compose = loaded.scenario.compose()}, loaded);
 }
 
 int load_error(const LoadedRun& loaded, const std::string& error) {

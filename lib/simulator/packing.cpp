@@ -20,10 +20,10 @@ void list_fields(auto& each, sim::RunResult& run) {
   each(run.verdict, run.reason, run.violation, run.seed, run.digest, run.checkpoints, run.marks,
        run.event_count, run.sim_time, run.test_begin, run.ops, run.notes, run.faults_fired,
        run.faults_coincided, run.excuses, run.answers, run.reached, run.remarks, run.inputs,
-       run.activity, run.work.requests, run.work.actions, run.work.faults, run.work.checks,
-       run.work.steps, run.work.places, run.scene, run.properties, run.frames_corrupted,
-       run.member_changes, run.disk_losses, run.first_fault_event, run.record, run.cpu_ns,
-       run.sharing_problem, run.also, run.test);
+       run.activity, run.work.requests, run.work.actions, run.work.commands, run.work.faults,
+       run.work.checks, run.work.steps, run.work.places, run.scene, run.properties,
+       run.frames_corrupted, run.member_changes, run.disk_losses, run.first_fault_event, run.record,
+       run.cpu_ns, run.sharing_problem, run.also, run.test);
 }
 
 void list_fields(auto& each, sim::TestRun& test) {

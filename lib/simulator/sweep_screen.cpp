@@ -15,6 +15,7 @@
 #include "sim/replay/layout.h"
 #include "sim/replay/plain_words.h"
 #include "sim/replay/sweep_report_tables.h"
+#include "sim/replay/work_table.h"
 
 namespace tally::tools {
 namespace {
@@ -101,6 +102,7 @@ std::string tested_row(const sim::SweepRecord& record) {
   if (fault_count == 0) all.items.emplace_back("no fault");
   all.add(sum_of(record.work.actions).good, "action");
   all.add(assertions_that(record, sim::PropertyState::kHeld).size(), "assertion", " that held");
+  all.add(sum_of(record.work.commands).total(), "test command");
   return labelled("tested", all.text(", "));
 }
 
@@ -139,6 +141,8 @@ std::string gaps_row(const sim::SweepRecord& record, const Closing& closing) {
       work.places, [](const auto& one) { return one.second == 0; }, "lock site", "had no delay");
   gaps.add(sum_of(work.faults).bad, "fault", " had no effect");
   gaps.add(sum_of(work.actions).bad, "action", " failed");
+  const auto is_untested = [](const auto& one) { return one.second.good + one.second.bad == 0; };
+  gaps.add(std::ranges::count_if(work.commands, is_untested), "test command", " never finished");
   gaps.add(assertions_that(record, sim::PropertyState::kUntested), "assertion", " never came true");
   gaps.add(assertions_that(record, sim::PropertyState::kNeverReached), "assertion", " never ran");
   gaps.add(record.refused_calls.size(), "kind", " of system call refused");
@@ -218,7 +222,9 @@ std::string told_story(const std::string& kind, const sim::FailureStory& story) 
 std::string closing_text(const sim::SweepRecord& record, const SweepVerdict& verdict,
                          const Closing& closing) {
   const std::vector<FailureKind> kinds = kinds_of(record);
-  std::string text = failed_rows(record, kinds) + tested_row(record);
+  sim::Work listed;
+  if (!closing.is_verbose) listed.commands = record.work.commands;
+  std::string text = sim::work_text(listed) + failed_rows(record, kinds) + tested_row(record);
   // After an early stop, the gaps would only distract from the violation.
   if (!closing.has_stopped_early) text += gaps_row(record, closing);
   text += excused_rows(record);

@@ -29,6 +29,26 @@ size_t end_of_flags(CLI::App& app, std::span<char*> words) {
   return words.size();
 }
 
+using Variables = google::protobuf::RepeatedPtrField<std::string>;
+
+bool inherit(const std::string& name, Variables& all) {
+  const char* value = std::getenv(name.c_str());
+  if (value != nullptr) all.Add(fmt::format("{}={}", name, value));
+  return value != nullptr;
+}
+
+std::string take_variables(const std::vector<std::string>& given, Variables& all) {
+  for (const std::string& variable : given) {
+    if (variable.find('=') != std::string::npos) {
+      all.Add(std::string(variable));
+    } else if (!inherit(variable, all)) {
+      return fmt::format("--env {}: this variable is not set; export it, or give NAME=VALUE",
+                         variable);
+    }
+  }
+  return {};
+}
+
 std::string take_test_command(std::span<char*> words, SubjectChoice& choice) {
   if (words.empty() || words[0][0] == '-')
     return "give a command after --, and all flags before it";
@@ -40,22 +60,9 @@ std::string take_test_command(std::span<char*> words, SubjectChoice& choice) {
   std::error_code error;
   command.set_directory(std::filesystem::current_path(error));
   if (error) return "cannot find the current directory: " + error.message();
-  const auto inherit = [&](const std::string& name) {
-    const char* value = std::getenv(name.c_str());
-    if (value != nullptr) command.add_environment(fmt::format("{}={}", name, value));
-    return value != nullptr;
-  };
   // Programs and packages are found through these. Others could put secrets into a capsule.
-  for (const char* name : {"PATH", "HOME"}) inherit(name);
-  for (const std::string& variable : choice.variables) {
-    if (variable.find('=') != std::string::npos) {
-      command.add_environment(variable);
-    } else if (!inherit(variable)) {
-      return fmt::format("--env {}: this variable is not set; export it, or give NAME=VALUE",
-                         variable);
-    }
-  }
-  return {};
+  for (const char* name : {"PATH", "HOME"}) inherit(name, *command.mutable_environment());
+  return take_variables(choice.variables, *command.mutable_environment());
 }
 
 }  // namespace
@@ -76,8 +83,10 @@ std::optional<int> parse_with_test_command(CLI::App& app, int argc, char** argv,
   std::string error;
   if (end < words.size()) {
     error = take_test_command(words.subspan(end + 1), choice);
+  } else if (!choice.source.file.empty()) {
+    error = take_variables(choice.variables, *choice.source.compose.mutable_environment());
   } else if (!choice.variables.empty()) {
-    error = "--env needs a command after --; a cluster file has the field `environment`";
+    error = "--env needs a command after --, or --cluster with a compose project";
   }
   return error.empty() ? std::nullopt : std::optional(usage_error(error));
 }

@@ -45,7 +45,7 @@ struct FaultTraits {
   FaultScope scope;
   // The minimum and maximum number of targets, which are the nodes that the fault acts on.
   int targets_min = 1;
-  int targets_max = 9;
+  int targets_max = 32;
   // The minimum number of nodes in the cluster. If there are fewer nodes, this kind of fault has no
   // effect.
   int64_t nodes_min = 1;

@@ -180,7 +180,7 @@ const OracleDescription kOracles[] = {
      "client",
      "a client program keeps to its protocol, and finds nothing wrong",
      {"a client fails", "a client prints something that is no answer",
-      "the clients print no valid history", "the check program fails"}},
+      "the clients print no valid history", "the check program fails", "a test command fails"}},
     {Oracle::kLog,
      "log",
      "a log keeps each appended item at one position of its own, in the order of real time",

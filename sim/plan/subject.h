@@ -53,10 +53,14 @@ struct ProgramForks {
   Duration (*running_cpu_time)() = [] { return Duration(0); };
 };
 
-// What names real programs: a cluster file, or else the command of a test.
+// Other subjects have the limit of the parameter `nodes`.
+inline constexpr int64_t kProgramNodesMax = 32;
+
+// What names real programs: a cluster file or compose file, or else the command of a test.
 struct ClusterSource {
   std::string file = {};
   std::optional<TestCommand> command = {};
+  ComposeRecord compose = {};  // opening a compose project fills in its `config`
 
   bool empty() const { return file.empty() && !command; }
 };

@@ -101,7 +101,7 @@ int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
 
 int sys_faccessat2(const Call& call, int directory, Text path, mode_t wanted, int flags) {
   const InodePtr inode = call.existing(directory, path, flags);
-  require((wanted & W_OK) == 0 || inode->place != Inode::Place::kReadOnly || inode->open, EROFS);
+  require((wanted & W_OK) == 0 || !inode->is_read_only() || inode->open, EROFS);
   return call.process.user.may(*inode, wanted) ? 0 : -EACCES;
 }
 
@@ -118,7 +118,7 @@ std::shared_ptr<UsedName> changeable(const Call& call, int directory, Text path,
     require(at.inode != nullptr, ENOENT);
     name = std::make_shared<UsedName>(at);
   }
-  if (name->inode->place != Inode::Place::kReadOnly) return name;
+  if (!name->inode->is_read_only()) return name;
   require(name->inode->open || name->inode->path().starts_with("/dev/"), EROFS);
   return nullptr;
 }

@@ -37,8 +37,8 @@ void Sockets::receive_datagrams() {
         all_, [&](const Socket* one) { return one->has_udp_port() && one->local.port == port; });
   };
   for (SimUdp::Datagram& one : udp.take(kernel_.options.number, is_own_port)) {
-    const SocketName from{kFirstMachineIp + one.from.ip, one.from.port};
-    const SocketName to{kFirstMachineIp + one.to.ip, one.to.port};
+    const SocketName from{kernel_.options.addresses.ip_of(one.from.ip), one.from.port};
+    const SocketName to{kernel_.options.addresses.ip_of(one.to.ip), one.to.port};
     const auto any = std::ranges::find_if(all_, &Socket::has_udp_port);
     Socket* receiver = any == all_.end() ? nullptr : (*any)->find_receiver(to, from);
     if (receiver == nullptr) {
@@ -157,7 +157,7 @@ void Socket::send_udp(Parcel datagram, SocketName to) {
   if (datagram.tos < 0)
     datagram.tos = is_over_ipv6 ? option(IPPROTO_IPV6, IPV6_TCLASS) : option(IPPROTO_IP, IP_TOS);
   if (!is_on_this_machine(to.ip)) {
-    const uint32_t machine = to.ip - kFirstMachineIp;
+    const uint32_t machine = kernel_.options.addresses.machine_at(to.ip);
     kernel_.observer().on_sent(machine, datagram.bytes.size());
     return kernel_.options.tcp->udp().send({.from = {kernel_.options.number, local.port},
                                             .to = {machine, to.port},

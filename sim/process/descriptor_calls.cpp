@@ -99,8 +99,11 @@ int64_t take_lock(const Call& call, const FilePtr& file, const FileLock& lock, b
     require(!waits_for(call.kernel, holder(), call.process, kDeadlockStepsMax), EDEADLK);
     call.thread.lock_holder = holder;
   }
-  return call.repeat(blocks, 0, [=] {
-    if (holder() != nullptr) return -EAGAIN;
+  return call.repeat(blocks, 0, [=, &polls = call.kernel.waits_for_shared_lock] {
+    if (holder() != nullptr) {
+      polls |= file->inode->place == Inode::Place::kShared;
+      return -EAGAIN;
+    }
     unlock_range(*file->inode, lock);
     file->inode->locks.push_back(lock);
     return 0;

@@ -8,17 +8,17 @@ namespace tally::sim::os {
 void FileTree::format_disk() {
   kernel_.current = nullptr;
   volumes_.clear();
+  root_.reset();
   kernel_.volume.prepare([&] {
+    if (const auto& container = kernel_.options.container) make_container_volumes(*container);
     for (const auto& [path, source] : kernel_.options.volumes) {
-      if (is_on_disk(path)) continue;
+      if (is_on_disk(path) || volumes_.contains(path)) continue;
       const InodePtr top = volumes_[path] =
           make(Inode::Place::kDisk, S_IFDIR | (image() != nullptr ? 0755 : 0700));
       top->link_count = 1;
       const ImagePtr own = kernel_.options.image;
       if (source) kernel_.options.image = source;
-      const ImageEntry* origin = image() != nullptr ? image()->entry_at(path) : nullptr;
-      if (origin != nullptr && origin->is_directory())
-        copy_to_disk(*origin, image()->folder + image()->top.resolve(path), top);
+      fill_from_image(path, top);
       kernel_.options.image = own;
     }
     boot();
@@ -61,28 +61,38 @@ void FileTree::begin_container(const ImagePtr& next, const std::string& director
     const auto make_it = [&] { make_way(directory + "/."); };
     is_on_disk(directory) ? kernel_.volume.prepare(make_it) : make_it();
   }
+  enter_shared();
 }
 
 void FileTree::note_sync(const Inode& file) {
-  if (image() != nullptr && file.is_regular() && file.place == Inode::Place::kMemory)
+  if (image() != nullptr && !kernel_.options.container && file.is_regular() &&
+      file.place == Inode::Place::kMemory)
     synced_in_root_ = file.path();
 }
 
-void FileTree::make_root() {
-  kernel_.current = nullptr;
+void FileTree::make_fresh_root() {
   const bool is_writable = image() != nullptr || copies_real_files();
   root_ = make(is_writable ? Inode::Place::kMemory : Inode::Place::kReadOnly, S_IFDIR | 0755);
   root_->real_path = image() != nullptr ? image()->folder : "/";
   if (copies_real_files() && geteuid() != 0) root_->owner = Owner();
   root_->link_count = 1;
   if (image() != nullptr) take_attributes(*(root_->origin = &image()->top), *root_);
+}
+
+void FileTree::make_root() {
+  const std::optional<Container>& container = kernel_.options.container;
+  kernel_.current = nullptr;
+  mounted_.clear();
+  if (!root_ || !container) make_fresh_root();
   add_system_files(kernel_);
   for (const char* path : kMemoryDirectories) {
     const Found at = make_way(path);
     if (image() == nullptr || !at.inode)
       add(at.directory, at.name, S_IFDIR | 01777)->place = Inode::Place::kMemory;
   }
+  if (container) mount_container_volumes(*container);
   for (const auto& [path, top] : volumes_) {
+    if (container && container->mounts.contains(path)) continue;
     const Found at = make_way(path);
     at.directory->entries[top->name = at.name] = top;
     top->parent = at.directory;

@@ -41,6 +41,7 @@ InodePtr FileTree::add(const InodePtr& directory, const std::string& name, mode_
 InodePtr FileTree::entry(const InodePtr& directory, const std::string& name) {
   if (name == ".") return directory;
   if (name == "..") return directory->parent.expired() ? directory : directory->parent.lock();
+  if (InodePtr top = mounted_at(directory, name)) return top;
   if (directory->refresh) directory->refresh(directory, name);
   const auto known = directory->entries.find(name);
   if (known != directory->entries.end()) return known->second;
@@ -111,7 +112,8 @@ std::shared_ptr<RealFd> FileTree::content(const Inode& file) {
 
 InodePtr FileTree::make(Inode::Place place, mode_t mode) {
   auto inode = std::make_shared<Inode>();
-  inode->number = ++inode_count_;
+  inode->number =
+      ++(place == Inode::Place::kShared ? kernel_.options.shared->inode_count : inode_count_);
   inode->mode = mode;
   if (kernel_.current != nullptr) inode->owner = kernel_.current->process->user.owner();
   inode->place = place;
@@ -183,7 +185,7 @@ void FileTree::link(const Found& at, const InodePtr& inode) {
 void FileTree::remove(const Found& at) {
   kernel_.before_change(StepType::kChange, "remove", at);
   kernel_.volume.begin_change(*at.directory);
-  require(at.inode->place == at.directory->place, EBUSY);
+  require(at.inode->place == at.directory->place && !mounted_at(at.directory, at.name), EBUSY);
   require(!at.inode->is_directory() || list(at.inode).empty(), ENOTEMPTY);
   set_entry(at, nullptr);
   notify_removal(at);
@@ -196,7 +198,8 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
   require(from.directory->place == to.directory->place, EXDEV);
   require(from.inode && (to.inode || !exchanges) && to.directory->link_count > 0, ENOENT);
   for (const Found* at : {&from, &to}) {
-    const bool is_mounted = at->inode && at->inode->place != at->directory->place;
+    const bool is_mounted = (at->inode && at->inode->place != at->directory->place) ||
+                            mounted_at(at->directory, at->name);
     require(at->name != "." && at->name != ".." && !is_mounted, EBUSY);
   }
   if (from.inode == to.inode) return;
@@ -215,6 +218,7 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
     require(!to.inode->is_directory() || list(to.inode).empty(), ENOTEMPTY);
   }
   kernel_.before_change(StepType::kChange, "rename", from, &to);
+  require(!to.directory->is_read_only(), EROFS);
   kernel_.volume.begin_change(*from.directory);
   const InodePtr left = exchanges ? to.inode : nullptr;
   set_entry(from, left);

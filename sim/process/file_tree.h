@@ -2,6 +2,7 @@
 // files are only ever opened for reading, and writable ones exist only in memory.
 #pragma once
 
+#include "sim/process/container.h"
 #include "sim/process/inode.h"
 
 namespace tally::sim::os {
@@ -26,6 +27,9 @@ class FileTree {
   void boot();
   // The same from an image, on a machine that stays up. REQUIRES: there are no processes.
   void begin_container(const ImagePtr& next, const std::string& directory);
+  // Call this before the machine uses files, if another one may have run. See SharedVolumes.
+  void enter_shared();
+  bool outlasts_programs(const Inode& file) const;
   void note_sync(const Inode& file);
   bool has_synced_in_root() const { return !synced_in_root_.empty(); }
 
@@ -81,10 +85,20 @@ class FileTree {
 
   // ---- file_setup.cpp
   void copy_to_disk(const ImageEntry& origin, const std::string& real_path, const InodePtr& copy);
+  void make_fresh_root();
   void make_root();
   bool is_on_disk(const std::string& path) const;
   void add_given_files(bool is_for_disk);
   Found make_way(const std::string& path);
+
+  // ---- container_files.cpp
+  InodePtr mounted_at(const InodePtr& directory, const std::string& name) const;
+  InodePtr real_tree(const std::string& real_path, const std::string& name);
+  void copy_tree(const InodePtr& source, const InodePtr& copy);
+  void fill_from_image(const std::string& path, const InodePtr& top);
+  void make_container_volumes(const Container& container);
+  InodePtr top_of(const std::string& path, const ContainerMount& mount);
+  void mount_container_volumes(const Container& container);
 
   // ---- image_files.cpp
   void take_attributes(const ImageEntry& origin, Inode& inode) const;
@@ -94,6 +108,7 @@ class FileTree {
   Kernel& kernel_;
   InodePtr root_;
   std::map<std::string, InodePtr> volumes_;
+  std::vector<std::pair<Found, bool>> mounted_;  // of a container, and whether it is read-only
   std::string synced_in_root_;
   uint64_t inode_count_ = 1;
   uint64_t written_bytes_ = 0;

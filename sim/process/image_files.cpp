@@ -47,7 +47,9 @@ std::shared_ptr<RealFd> FileTree::image_content(const std::string& real_path, ui
 }
 
 void FileTree::make_changeable(const InodePtr& inode, bool keeps_bytes) {
-  if (inode->place != Inode::Place::kMemory || (inode->real_path.empty() && !inode->text)) return;
+  if ((inode->place != Inode::Place::kMemory && inode->place != Inode::Place::kShared) ||
+      (inode->real_path.empty() && !inode->text))
+    return;
   if (inode->is_directory()) {
     // A listing would make all names of a real directory, such as $HOME, inputs of the run.
     if (inode->origin == nullptr) return;

@@ -92,12 +92,13 @@ struct InodeWatch {
 
 struct Inode {
   // Also the number of the device.
-  enum class Place : uint8_t { kReadOnly = 1, kMemory, kDisk };
+  enum class Place : uint8_t { kReadOnly = 1, kMemory, kDisk, kShared };
 
   bool is_directory() const { return S_ISDIR(mode); }
   bool is_regular() const { return S_ISREG(mode); }
   bool is_link() const { return S_ISLNK(mode); }
   std::string path() const;
+  bool is_read_only() const;
   void note_write(int64_t wall_ns) { changed_ns = modified_ns = wall_ns; }
 
   uint64_t number = 0;
@@ -114,13 +115,14 @@ struct Inode {
   std::weak_ptr<Inode> parent;         // with `name`: where it was last put
   std::string name;
 
-  std::map<std::string, InodePtr> entries;  // those of a real directory are added when needed
-  std::string target;                       // of a link
-  std::shared_ptr<RealFd> data;             // of a writable file; this plays the page cache
-  std::string real_path;                    // if the real computer has the content
-  const ImageEntry* origin = nullptr;       // while the image has the content
-  std::string real_mount;                   // the mounted folder that it lies in, if any
-  std::weak_ptr<OpenFile> socket;           // that is bound to this name
+  std::map<std::string, InodePtr> entries;   // those of a real directory are added when needed
+  std::string target;                        // of a link
+  std::shared_ptr<RealFd> data;              // of a writable file; this plays the page cache
+  std::string real_path;                     // if the real computer has the content
+  const ImageEntry* origin = nullptr;        // while the image has the content
+  std::string real_mount;                    // the mounted folder that it lies in, if any
+  std::optional<bool> is_mounted_read_only;  // see SharedVolumes
+  std::weak_ptr<OpenFile> socket;            // that is bound to this name
   // Sets `entries` before each use. Unless `sought` is empty, it may leave out all other names.
   std::function<void(const InodePtr&, std::string_view sought)> refresh;
   std::function<std::string()> text;       // generates the content

@@ -36,7 +36,7 @@ int list_interfaces(const Kernel& kernel, const Tracee& task, uint64_t address) 
 }  // namespace
 
 std::array<Interface, 2> interfaces_of(const Kernel& kernel) {
-  const uint32_t ip = kFirstMachineIp + kernel.options.number;
+  const uint32_t ip = kernel.own_ip();
   return {{{1, "lo", INADDR_LOOPBACK, IFF_UP | IFF_RUNNING | IFF_LOOPBACK, ARPHRD_LOOPBACK,
             std::string(6, '\0'), 65536},
            {2, "eth0", ip, IFF_UP | IFF_RUNNING, ARPHRD_ETHER,
@@ -53,12 +53,12 @@ std::string interface_table(const Kernel& kernel) {
   return text;
 }
 
-std::string route_table() {
+std::string route_table(const Kernel& kernel) {
   return fmt::format(
       "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n"
       "eth0\t00000000\t{:08X}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n"
       "eth0\t{:08X}\t00000000\t0001\t0\t0\t0\t{:08X}\t0\t0\t0\n",
-      htonl(kGatewayIp), htonl(kFirstMachineIp & kSubnetMask), htonl(kSubnetMask));
+      htonl(gateway_of(kernel.own_ip())), htonl(kernel.own_ip() & kSubnetMask), htonl(kSubnetMask));
 }
 
 std::optional<int> interface_ioctl(Kernel& kernel, const Tracee& task, uint32_t request,

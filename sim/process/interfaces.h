@@ -5,11 +5,6 @@
 
 namespace tally::sim::os {
 
-inline constexpr uint8_t kSubnetBits = 16;
-inline constexpr uint32_t kSubnetMask = ~uint32_t{0} << (32 - kSubnetBits);
-// Entry scripts learn their address from the default route, as with `ip route get 1`. So there is
-// one, although no machine has its gateway's address, and nothing beyond it can be reached.
-inline constexpr uint32_t kGatewayIp = (kFirstMachineIp | ~kSubnetMask) - 1;
 inline constexpr int kTransmitQueueLength = 1000;  // the default of Linux
 
 struct Interface {
@@ -29,7 +24,7 @@ std::optional<int> interface_ioctl(Kernel& kernel, const Tracee& task, uint32_t 
                                    uint64_t address);
 // The texts of /proc/net/dev and /proc/net/route.
 std::string interface_table(const Kernel& kernel);
-std::string route_table();
+std::string route_table(const Kernel& kernel);
 
 // ---- netlink.cpp
 // Returns the datagrams that answer a request from the socket at `port`.

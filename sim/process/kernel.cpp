@@ -49,8 +49,11 @@ void Kernel::map_clock() {
 }
 
 std::string Kernel::host_name() const {
-  return options.number < options.host_names.size() ? options.host_names[options.number]
-                                                    : "localhost";
+  if (options.container) return options.container->host_name;
+  return options.number < options.host_names.size()
+             ? options.host_names[options.number].substr(
+                   0, options.host_names[options.number].find(' '))
+             : "localhost";
 }
 
 std::string Kernel::random_bytes(size_t count) {

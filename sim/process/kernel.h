@@ -201,6 +201,7 @@ struct Kernel {
   int64_t now_ns() const { return clock->monotonic_ns; }
   int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
   std::string host_name() const;
+  uint32_t own_ip() const { return options.addresses.ip_of(options.number); }
   uint64_t draw(Stream stream, uint64_t key) const {
     return tally::draw(options.seed, static_cast<uint64_t>(stream), options.number, key);
   }
@@ -305,6 +306,9 @@ struct Kernel {
   int first_pid = 0;
   int stop_signal = 0;  // see Machine::send_signal()
   uint64_t disk_trouble_count = 0;
+  // No event tells a machine what others do to a shared volume, so it looks again and again.
+  bool waits_for_shared_lock = false;
+  bool watches_shared_files = false;
   std::optional<ProgramExit> exit;
   std::shared_ptr<Queue> input;
   std::map<int, Command> commands;

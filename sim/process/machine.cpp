@@ -72,6 +72,7 @@ std::string find_in_path(Kernel& kernel, const InodePtr& directory, const Progra
 // `command` is 0 for the program itself.
 void start_program(Kernel& kernel, int command, const ProgramStart& start) {
   kernel.interpreter.clear();
+  kernel.files.enter_shared();
   if (kernel.processes.empty()) {
     kernel.volume.forget_syncs();
     kernel.mapped_files.clear();
@@ -86,7 +87,7 @@ void start_program(Kernel& kernel, int command, const ProgramStart& start) {
   const std::shared_ptr<Process> process = kernel.add_process({});
   process->command = command;
   if (start.image) {
-    const Account& account = start.image->account;
+    const Account& account = start.account ? *start.account : start.image->account;
     process->user = {Ids(account.ids.user), Ids(account.ids.group), account.groups};
   }
   (command == 0 ? kernel.first_pid : kernel.commands.at(command).first_pid) = process->pid;
@@ -115,7 +116,8 @@ void save_inode(const Inode& inode, const std::string& path) {
   const std::string what = "write " + path;
   if (inode.place == Inode::Place::kReadOnly) return;
   if (inode.is_directory()) {
-    must(mkdir(path.c_str(), 0755), what);
+    // A volume may lie in another one.
+    if (mkdir(path.c_str(), 0755) != 0 && errno != EEXIST) must(-1, what);
     for (const auto& [name, child] : inode.entries) save_inode(*child, path + "/" + name);
   } else if (inode.is_link()) {
     must(symlink(inode.target.c_str(), path.c_str()), what);
@@ -130,7 +132,7 @@ void save_inode(const Inode& inode, const std::string& path) {
 }  // namespace
 }  // namespace os
 
-std::string machine_ip(uint32_t number) { return os::ip_text(os::kFirstMachineIp + number); }
+std::string machine_ip(uint32_t number) { return os::ip_text(os::Addresses().ip_of(number)); }
 
 bool is_system_call(const std::string& name) {
   constexpr uint64_t kNumberEnd = 1024;
@@ -236,6 +238,7 @@ Time Machine::run(Time now, int64_t plan_ms) {
   kernel_->clock->monotonic_ns = std::max(kernel_->now_ns(), now_ns);
   try {
     kernel_->delays.set_time(plan_ms);
+    kernel_->files.enter_shared();
     const int64_t next_ns = kernel_->run(now_ns + os::kSliceNs);
     // No run lasts a year, and the world's arithmetic has limits.
     if (next_ns - now_ns > int64_t{365} * 86'400 * os::kSecondNs) return kNever;
@@ -384,6 +387,26 @@ std::optional<std::string> Machine::read_file(const std::string& path) const {
   } catch (const os::Errno&) {
     return std::nullopt;
   }
+}
+
+std::map<std::string, uint32_t> Machine::list_files(const std::string& folder) const {
+  std::map<std::string, uint32_t> modes;
+  os::FileTree& files = kernel_->files;
+  if (!breakdown().empty()) return modes;
+  try {
+    const os::InodePtr directory = files.existing(files.root(), folder + "/");
+    for (const auto& [name, inode] : std::map(files.list(directory))) modes[name] = 0;
+  } catch (const os::Errno&) {
+    return modes;
+  }
+  for (auto& [name, mode] : modes) {
+    try {
+      mode = files.existing(files.root(), fmt::format("{}/{}", folder, name))->mode;
+    } catch (const os::Errno&) {
+      // It is a link that leads nowhere.
+    }
+  }
+  return modes;
 }
 
 std::string Machine::save_files(const std::string& folder) const {

@@ -20,6 +20,8 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/process/addresses.h"
+#include "sim/process/container.h"
 #include "sim/process/image/image.h"
 #include "sim/world/scene.h"
 #include "sim/world/step.h"
@@ -132,8 +134,11 @@ struct MachineOptions {
   uint32_t number = 0;  // in `tcp`
   // Tells apart up to 13 machines that have one number, so that they pick different free ports.
   uint32_t sibling = 0;
-  // The names of all machines, by their numbers.
+  // The names of all machines, by their numbers. Aliases follow after spaces.
   std::vector<std::string> host_names{};
+  os::Addresses addresses{};
+  std::optional<Container> container{};         // needs an `image`
+  std::shared_ptr<os::SharedVolumes> shared{};  // one for all machines; null: its own
   SimTcp* tcp = nullptr;
   // Gives /data its delays, faults and crash points. SimDisk::crash() is the power loss, and wipe()
   // empties /data. Null: syncs take no time, and nothing is ever lost.
@@ -160,7 +165,8 @@ struct MachineOptions {
   // Programs see the files of the real computer as its user does, and can change copies of them.
   // The temporary folders still begin empty, except for `mounts`.
   bool copies_real_files = false;
-  // With `copies_real_files`: returns true for the real paths that do not exist for programs.
+  // With `copies_real_files` or `container`: returns true for real paths that programs must not
+  // see.
   std::function<bool(const std::string& real_path)> hides{};
 
   // The callbacks must not call the machine, except for stack_of() and write_core().
@@ -192,6 +198,7 @@ struct ProgramStart {
   std::string directory = "/data";
   // If nothing else runs, the machine gets a fresh root from this. The program runs as its user.
   ImagePtr image{};
+  std::optional<Account> account{};  // in place of that user
 };
 
 // Damage to a file below /data.
@@ -322,6 +329,8 @@ class Machine {
 
   // Returns the content of a file as a program would read it now.
   std::optional<std::string> read_file(const std::string& path) const;
+  // Returns the names in a folder, and the modes of what they lead to, or 0.
+  std::map<std::string, uint32_t> list_files(const std::string& folder) const;
   // Copies /data and /tmp into the real folder `folder`, which must not exist. Returns "" or an
   // error.
   std::string save_files(const std::string& folder) const;

@@ -92,7 +92,7 @@ std::vector<std::string> netlink_list(const Kernel& kernel, uint16_t type, uint8
   }
   if (type != RTM_GETROUTE || family == AF_INET6) return {};
   const NetlinkRoute outside{
-      .interface = eth0.index, .gateway = kGatewayIp, .protocol = RTPROT_BOOT};
+      .interface = eth0.index, .gateway = gateway_of(eth0.ip), .protocol = RTPROT_BOOT};
   const NetlinkRoute subnet{.interface = eth0.index,
                             .target = eth0.ip & kSubnetMask,
                             .target_bits = kSubnetBits,
@@ -126,8 +126,9 @@ std::string look_up_route(Kernel& kernel, std::string_view body) {
                      .target_bits = 32,
                      .source = given_ip(RTA_SRC),
                      .flags = RTM_F_CLONED};
-  const bool is_loopback = route.target == 0 || is_loopback_ip(route.target);
-  require(route.source == 0 || route.source == eth0.ip || is_loopback_ip(route.source),
+  const bool is_loopback = route.target == 0 || kernel.options.addresses.is_loopback(route.target);
+  require(route.source == 0 || route.source == eth0.ip ||
+              kernel.options.addresses.is_loopback(route.source),
           ENETUNREACH);
   if (route.source == 0) route.preferred_source = is_loopback ? lo.ip : eth0.ip;
   if (is_loopback || route.target == eth0.ip) {
@@ -135,8 +136,8 @@ std::string look_up_route(Kernel& kernel, std::string_view body) {
     route.type = RTN_LOCAL;
     route.flags |= 0x8000'0000;  // RTCF_LOCAL
   } else {
-    require(!is_loopback_ip(route.source), EINVAL);
-    if (((route.target ^ eth0.ip) & kSubnetMask) != 0) route.gateway = kGatewayIp;
+    require(!kernel.options.addresses.is_loopback(route.source), EINVAL);
+    if (((route.target ^ eth0.ip) & kSubnetMask) != 0) route.gateway = gateway_of(eth0.ip);
   }
   // Scripts count the words of `ip route get` from either end, so the user must be among them.
   return route.message() +

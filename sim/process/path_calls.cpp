@@ -49,7 +49,7 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
     require(!at.ends_with_slash, EISDIR);
     inode = files.create(at, new_mode);
   } else if ((flags & O_TMPFILE) == O_TMPFILE) {
-    require(inode->place != Inode::Place::kReadOnly, EROFS);
+    require(!inode->is_read_only(), EROFS);
     files.require_writable(*inode);
     inode = files.make(inode->place, new_mode);
     return add_opened(call, std::make_shared<PlainFile>(call.kernel, kept_flags, inode),
@@ -61,11 +61,12 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
     if (inode->is_link()) return call.process.add(file, flags & O_CLOEXEC);
     const auto name = std::make_shared<UsedName>(at);
     if (!S_ISFIFO(inode->mode)) return add_opened(call, file, name, flags);
+    call.kernel.watches_shared_files |= inode->place == Inode::Place::kShared;
     return open_named_pipe(call, std::static_pointer_cast<PipeEnd>(file), name, flags);
   } else if ((flags & O_PATH) == 0) {
     require(inode->is_regular() || inode->is_directory(), inode->is_link() ? ELOOP : ENXIO);
     require(inode->is_regular() || (!writes && (flags & O_CREAT) == 0), EISDIR);
-    require(!writes || inode->place != Inode::Place::kReadOnly, EROFS);
+    require(!writes || !inode->is_read_only(), EROFS);
     require(call.process.user.may(*inode, rights), EACCES);
     if (flags & O_TRUNC) files.resize(inode, 0);
   }

@@ -78,7 +78,8 @@ bool FileTree::copies_real_files() const {
 // Returns false if programs must see what the link at `path` leads to, in place of the link.
 bool FileTree::keeps_link(const std::string& path, const std::string& target,
                           const std::string& mount) const {
-  if (mount.empty() && !copies_real_files()) return true;
+  // As in Docker, a link leads to the container's files, and never to further real ones.
+  if (kernel_.options.container || (mount.empty() && !copies_real_files())) return true;
   const std::string resolved = resolved_real_path(path);
   if (resolved.empty()) return true;
   if (image() != nullptr && target.starts_with('/')) return false;
@@ -119,6 +120,7 @@ InodePtr FileTree::add_real(const InodePtr& directory, const std::string& name,
   // Python and Java compare the times of installed files with those in their caches.
   if (mount.empty() && inode->is_regular()) inode->modified_ns = facts.st_mtime * kSecondNs;
   if (copies_real_files()) show_as_copy(*inode, facts);
+  if (directory->place == Inode::Place::kShared) inode->place = Inode::Place::kShared;
   return inode;
 }
 
@@ -126,7 +128,8 @@ bool FileTree::is_hidden(const Inode& directory, const std::string& name) const 
   // Names such as /.dockerenv describe the real computer.
   if (&directory == root_.get() && name.starts_with('.')) return true;
   const auto& hides = kernel_.options.hides;
-  return copies_real_files() && hides && hides(real_path_in(directory, name));
+  return (copies_real_files() || directory.place == Inode::Place::kShared) && hides &&
+         hides(real_path_in(directory, name));
 }
 
 InodePtr FileTree::add_from_real(const InodePtr& directory, const std::string& name) {
@@ -157,7 +160,8 @@ void FileTree::list_real(const InodePtr& directory) {
 // modules of Java, are not worth that.
 void FileTree::prepare_shared_mapping(const InodePtr& file) {
   constexpr uint64_t kCopiedBytesMax = 4 << 20;
-  if (!copies_real_files() || file->real_path.empty()) return;
+  if ((!copies_real_files() && file->place != Inode::Place::kShared) || file->real_path.empty())
+    return;
   if (file->size <= kCopiedBytesMax) return make_changeable(file);
   file->has_shared_real_mapping = true;
 }

@@ -267,8 +267,11 @@ int64_t Kernel::run(int64_t until_ns) {
   std::vector<Thread*> ready;
   leave_step(*this);
   while (!step_stop && (options.disk == nullptr || !options.disk->frozen())) {
-    const int64_t next_ns = find_ready_threads(*this, ready);
+    int64_t next_ns = find_ready_threads(*this, ready);
     if (ready.empty()) {
+      if (std::exchange(waits_for_shared_lock, false))
+        next_ns = std::min(next_ns, now_ns() + 2'000'000);
+      if (watches_shared_files) next_ns = std::min(next_ns, now_ns() + 20'000'000);
       busy_call_count = idle_call_count = 0;
       return std::min({busy.next_end_ns(), sockets->loopback.next_arrival_ns(),
                        at_next_tick(*this, std::min(next_ns, volume.next_write_back_ns()))});

@@ -19,7 +19,8 @@ void add_sdk_files(Kernel& kernel) {
 }
 
 bool is_sdk_output(const Kernel& kernel, const Inode& file) {
-  return kernel.options.on_sdk_line && kSdkOutput.ends_with(file.name) && file.path() == kSdkOutput;
+  return kernel.options.on_sdk_line && file.name.ends_with(".jsonl") &&
+         file.path() == std::string(kSdkDirectory) + "/" + file.name;
 }
 
 }  // namespace tally::sim::os

@@ -28,7 +28,9 @@ int errno_of(TcpStatus status) {
   return EIO;
 }
 
-SocketName name_of(TcpAddress address) { return {kFirstMachineIp + address.ip, address.port}; }
+SocketName name_of(const Kernel& kernel, TcpAddress address) {
+  return {kernel.options.addresses.ip_of(address.ip), address.port};
+}
 
 }  // namespace
 
@@ -102,8 +104,8 @@ void Socket::use_wire(TcpSocket wire) {
   apply_options();
   kernel_.sockets->poller_->watch(wire, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
   if (is_listening) return;
-  local = name_of(kernel_.options.tcp->local_address(wire));
-  peer = name_of(kernel_.options.tcp->remote_address(wire));
+  local = name_of(kernel_, kernel_.options.tcp->local_address(wire));
+  peer = name_of(kernel_, kernel_.options.tcp->remote_address(wire));
 }
 
 void Socket::close_wire() {
@@ -171,9 +173,10 @@ std::shared_ptr<Socket> Socket::accept() {
 // Returns false if a Unix socket must try again.
 bool Socket::begin_connecting(const SocketName& name) {
   if (!is_on_this_machine(name.ip)) {
-    kernel_.observer().on_connect(name.ip - kFirstMachineIp);
+    kernel_.observer().on_connect(kernel_.options.addresses.machine_at(name.ip));
     const SimTcp::Opened opened = kernel_.options.tcp->connect(
-        kernel_.options.number, {name.ip - kFirstMachineIp, name.port}, local.port);
+        kernel_.options.number, {kernel_.options.addresses.machine_at(name.ip), name.port},
+        local.port);
     require(opened.status == TcpStatus::kOk, errno_of(opened.status));
     use_wire(opened.socket);
     return true;
@@ -307,7 +310,8 @@ int64_t Socket::send(std::string_view bytes, Parcel extras, const SocketName* to
       is_connecting_ = false;
     }
     const SimTcp::Moved moved = kernel_.options.tcp->send(wire_, bytes);
-    if (moved.bytes > 0) kernel_.observer().on_sent(peer->ip - kFirstMachineIp, moved.bytes);
+    if (moved.bytes > 0)
+      kernel_.observer().on_sent(kernel_.options.addresses.machine_at(peer->ip), moved.bytes);
     if (moved.status == TcpStatus::kOk) return static_cast<int64_t>(moved.bytes);
     return moved.status == TcpStatus::kWouldBlock || take_error() != 0 ? -errno_of(moved.status)
                                                                        : -EPIPE;
@@ -350,7 +354,8 @@ int64_t Socket::receive(size_t count_max, bool peeks, Parcel& out) {
       kernel_.before_transfer("receive", wire_, receive_count_);
     if (peeks) out.bytes = tcp.peek(wire_).substr(0, count_max);
     const TcpStatus status = tcp.receive(wire_, peeks ? 0 : count_max, out.bytes).status;
-    if (!out.bytes.empty()) kernel_.observer().on_received(peer->ip - kFirstMachineIp);
+    if (!out.bytes.empty())
+      kernel_.observer().on_received(kernel_.options.addresses.machine_at(peer->ip));
     if (!out.bytes.empty() || count_max == 0 || status == TcpStatus::kEnded)
       return std::ssize(out.bytes);
     return status == TcpStatus::kWouldBlock ? -EAGAIN : -take_error();

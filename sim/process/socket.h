@@ -7,6 +7,7 @@
 
 #include <tuple>
 
+#include "sim/process/addresses.h"
 #include "sim/process/loopback.h"
 
 namespace tally::sim {
@@ -19,13 +20,6 @@ namespace tally::sim::os {
 struct Kernel;
 class Socket;
 
-// Machine N has this address plus N. All are loopback addresses, as a second line of defence.
-inline constexpr uint32_t kFirstMachineIp = 0x7f01'0001;
-// Returns true for what programs know as loopback: 127.0.0.0/8 without the addresses of machines.
-constexpr bool is_loopback_ip(uint32_t ip) {
-  return ip >> 24 == 127 && ip >> 16 != kFirstMachineIp >> 16;
-}
-std::string ip_text(uint32_t ip);
 // The default of Linux for the buffers of sockets within a machine, and its limit for all.
 inline constexpr size_t kSocketBufferBytes = 212'992;
 inline constexpr size_t kLoopbackSegmentBytes = 65'536;

@@ -273,7 +273,7 @@ void give_control(const Call& call, const Socket& socket, Address address, const
   add_if(SOL_SOCKET, SO_TIMESTAMP, SCM_TIMESTAMP, to_timeval(parcel.wall_ns));
   add_if(SOL_SOCKET, SO_TIMESTAMPNS, SCM_TIMESTAMPNS, to_timespec(parcel.wall_ns));
   // The interfaces lo and eth0 have the numbers 1 and 2.
-  const uint8_t interface = parcel.to_ip >> 16 == kFirstMachineIp >> 16 ? 2 : 1;
+  const uint8_t interface = parcel.to_ip == call.kernel.own_ip() ? 2 : 1;
   add_if(IPPROTO_IPV6, IPV6_RECVPKTINFO, IPV6_PKTINFO,
          in6_pktinfo{SocketName{parcel.to_ip, 0, parcel.sender.version}.to_ipv6(), interface});
   if (parcel.sender.version == IpVersion::k6) {

@@ -71,16 +71,18 @@ std::string Sockets::table(int kind, bool is_ipv6) const {
   return text;
 }
 
-uint32_t Socket::own_ip() const { return kFirstMachineIp + kernel_.options.number; }
+uint32_t Socket::own_ip() const { return kernel_.own_ip(); }
 
 bool Socket::is_on_this_machine(uint32_t ip) const {
-  return ip == 0 || ip == own_ip() || is_loopback_ip(ip);
+  return ip == 0 || ip == own_ip() || kernel_.options.addresses.is_loopback(ip);
 }
 
 void Socket::require_route(uint32_t source_ip, uint32_t target_ip) const {
-  require(target_ip >> 24 == 127, ENETUNREACH);
+  require(target_ip >> 24 == 127 || kernel_.options.addresses.is_in_network(target_ip),
+          ENETUNREACH);
   // As __mkroute_output() in Linux: a loopback address never leaves its machine.
-  require(!is_loopback_ip(source_ip) || is_on_this_machine(target_ip), EINVAL);
+  require(!kernel_.options.addresses.is_loopback(source_ip) || is_on_this_machine(target_ip),
+          EINVAL);
 }
 
 void Socket::require_version(const SocketName& target) const {
@@ -154,6 +156,8 @@ Socket* Socket::find_receiver(const SocketName& name, const SocketName& from) co
     require(file != nullptr, ENOENT);
     kernel_.files.require_writable(*file);
     bound = file->socket.lock();
+    if (bound && std::ranges::count(kernel_.sockets->all_, bound.get()) == 0)
+      kernel_.lack("Unix sockets between services", ECONNREFUSED);
   }
   // As in Linux, a peer counts most, then an address other than 0, and then being bound last.
   const auto rank = [](const Socket* one) { return one->peer ? 2 : one->local.ip != 0 ? 1 : 0; };

@@ -17,12 +17,12 @@ void offer_step(Kernel& kernel, StepType type, const std::string& name, TcpSocke
 }  // namespace
 
 void Kernel::before_change(StepType type, std::string_view verb, const Inode& file) {
-  if (!may_take_step || file.place != Inode::Place::kDisk) return;
+  if (!may_take_step || !files.outlasts_programs(file)) return;
   offer_step(*this, type, disk_step_name(verb, file.path()));
 }
 
 void Kernel::before_change(StepType type, std::string_view verb, const Found& at, const Found* to) {
-  if (!may_take_step || at.directory->place != Inode::Place::kDisk) return;
+  if (!may_take_step || !files.outlasts_programs(*at.directory)) return;
   offer_step(*this, type,
              disk_step_name(verb, found_path(at), to != nullptr ? found_path(*to) : ""));
 }

@@ -69,9 +69,14 @@ std::string passwd_text(const std::string& home) {
 std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
   const MachineOptions& options = kernel.options;
   std::string hosts = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
-  for (uint32_t number = 0; number < options.host_names.size(); ++number) {
-    hosts += fmt::format("{} {}\n", machine_ip(number), options.host_names[number]);
+  const auto count = static_cast<uint32_t>(options.host_names.size());
+  for (uint32_t line = 0; line < count; ++line) {
+    // Of the replicas of a service, containers are not all to find the same one first.
+    const uint32_t number = options.container && options.number % 2 == 1 ? count - 1 - line : line;
+    hosts += fmt::format("{} {}\n", ip_text(options.addresses.ip_of(number)),
+                         options.host_names[number]);
   }
+  if (options.container) hosts += options.container->extra_hosts;
   std::string processors;
   std::string statistics = "cpu  0 0 0 0 0 0 0 0 0 0\n";
   for (uint32_t number = 0; number < options.processor_count; ++number) {
@@ -112,7 +117,7 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       {"/proc/sys/net/ipv6/bindv6only", "0\n"},
       {"/proc/sys/net/ipv6/conf/all/disable_ipv6", "0\n"},
       {"/proc/sys/net/ipv6/conf/lo/disable_ipv6", "0\n"},
-      {"/proc/net/route", route_table()},
+      {"/proc/net/route", route_table(kernel)},
       {"/proc/meminfo",
        fmt::format("MemTotal: {0} kB\nMemFree: {1} kB\nMemAvailable: {1} kB\nBuffers: 0 kB\n"
                    "Cached: 0 kB\nSwapTotal: 0 kB\nSwapFree: 0 kB\n",

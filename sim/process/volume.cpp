@@ -116,7 +116,7 @@ std::vector<InodePtr> Volume::files() const {
 // ---- Changes
 
 void Volume::begin_change(const Inode& inode) {
-  require(inode.place != Inode::Place::kReadOnly, EROFS);
+  require(!inode.is_read_only(), EROFS);
   if (!holds(inode) || is_preparing_) return;
   require(disk_->pass_point(DiskPoint::kBeforeWrite, inode.name), EIO);
 }

@@ -5,6 +5,7 @@
 #include "sim/process/debugger/debugger.h"
 #include "sim/programs/config/cluster_file.h"
 #include "sim/programs/config/containers.h"
+#include "sim/programs/config/templates.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/programs/search/program_planner.h"
 #include "sim/programs/search/shrink_programs.h"
@@ -16,6 +17,7 @@ namespace tally::sim {
 
 std::optional<ClusterError> open_cluster(const ClusterSource& source, Subject& subject) {
   const auto setup = std::make_shared<ClusterSetup>();
+  setup->compose = source.compose;
   if (const std::string error = source.command ? read_test_command(*source.command, *setup)
                                                : read_cluster_file(source.file, *setup);
       !error.empty()) {
@@ -33,6 +35,8 @@ std::optional<ClusterError> open_cluster(const ClusterSource& source, Subject& s
   // Free clients ask the workload for nothing, so any will do.
   const bool needs_any = setup->has_free_clients && setup->model->row().sequential == nullptr;
   subject.requests = needs_any ? counter_requests() : setup->model->requests();
+  if (!setup->templates.empty()) subject.requests = template_requests(setup);
+  subject.source.compose = setup->compose;
   subject.run_flags = {"--calls", "--cores", "--files", "--history"};
   subject.known_failures = setup->allowances.known;
   subject.warnings = {setup->warnings.begin(), setup->warnings.end()};

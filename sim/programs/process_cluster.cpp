@@ -11,6 +11,7 @@
 #include "core/text.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/plan.h"
+#include "sim/programs/search/delay_plans.h"
 #include "sim/world/fault_runner.h"
 
 namespace tally::sim {
@@ -31,9 +32,11 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
         nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, records_, number)).get());
   }
   if (setup.test) test_node_ = nodes_[*setup.test].get();
-  clients_ = setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)
-                                    : make_driven_clients(programs_, run.clients, run.workload,
-                                                          history_, early_answers_);
+  if (setup.has_project()) findings_.name_nodes(setup.node_names);
+  clients_ = !setup.templates.empty() ? make_template_clients(programs_, run.clients, nodes_)
+             : setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)
+                                      : make_driven_clients(programs_, run.clients, run.workload,
+                                                            history_, early_answers_);
 }
 
 void ProcessCluster::after_step(Host& host) {
@@ -48,7 +51,7 @@ void ProcessCluster::after_step(Host& host) {
   if (node.disk().io_error_count() > 0) run_.faults.count_failed_sync(node);
   if (!run_.narrator.is_enabled()) return;
   run_.narrator.step(programs_.now(), node, node.step_effects(), node.last_notes(),
-                     /*always=*/findings_.failure() && &node != test_node_);
+                     /*always=*/findings_.failure() && !programs_.setup.is_spared(node.number()));
 }
 
 void ProcessCluster::record(Digest& digest) {
@@ -134,6 +137,7 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
   }
   for (const uint32_t number : targets) {
     const ProcessHost& node = *nodes_[number];
+    if (node.has_finished() && !is_delay(fault.kind())) continue;
     switch (fault.kind()) {
       case DISK_FULL: count += node.program().machine().disk_trouble_count(); break;
       case BUSY:
@@ -275,9 +279,13 @@ void ProcessCluster::add_remarks() {
                      "has an option for that");
   }
   const ClusterSetup& setup = programs_.setup;
-  const bool clients_judge = setup.test || (setup.has_free_clients && !setup.clients.empty());
+  const bool clients_judge =
+      setup.test || !setup.templates.empty() || (setup.has_free_clients && !setup.clients.empty());
   if (!setup.has_judge() && !setup.check && !clients_judge && programs_.sdk.properties.empty()) {
-    findings_.remark("there is no model, check or assertion, so no answer is judged");
+    findings_.remark(setup.has_project()
+                         ? "there is no test, template, model or assertion, so only crashes and "
+                           "health were checked"
+                         : "there is no model, check or assertion, so no answer is judged");
   }
 }
 

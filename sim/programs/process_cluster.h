@@ -46,17 +46,18 @@ class ProcessCluster final : public Cluster {
  private:
   // A run goes through these in order. Without a set-up or a boot, it begins with kTest.
   enum class Phase : uint8_t {
-    kPrepare,     // until the disks of all nodes are prepared
-    kFirstStart,  // until the faults with Trigger.first_start are over
-    kComeUp,      // until all nodes are up
-    kSetUp,       // until `setup` has succeeded
-    kJoin,        // until all probes have passed
-    kSettle,      // in a boot, if nothing shows readiness: for starts_within_ms
-    kClients,     // in a boot: the clients' programs start
-    kTest,        // clients work and faults happen, for Params.duration_ms or until a test ends
-    kActions,     // the nodes are healed; until the last action has ended
-    kRejoin,      // until all probes have passed again
-    kLastWork,    // until the clients and a test are done
+    kPrepare,       // until the disks of all nodes are prepared
+    kFirstStart,    // until the faults with Trigger.first_start are over
+    kComeUp,        // until all nodes are up
+    kSetUp,         // until `setup` has succeeded
+    kJoin,          // until all probes have passed
+    kSettle,        // in a boot, if nothing shows readiness: for starts_within_ms
+    kClients,       // in a boot: the clients' programs start
+    kFirstCommand,  // of a test template
+    kTest,          // clients work and faults happen, for Params.duration_ms or until a test ends
+    kActions,       // the nodes are healed; until the last action has ended
+    kRejoin,        // until all probes have passed again
+    kLastWork,      // until the clients and a test are done
   };
 
   // ---- process_phases.cpp
@@ -73,6 +74,9 @@ class ProcessCluster final : public Cluster {
   void begin_clients();
   void heal();
   void run_setup();
+  void release_services();
+  uint64_t traffic_count() const;
+  bool is_warming_up() const;
 
   // ---- process_scene.cpp
   void write_cores_if_due();
@@ -103,6 +107,7 @@ class ProcessCluster final : public Cluster {
   std::optional<Program> setup_machine_;
   std::optional<Errand> setup_;
   bool has_setup_said_complete_ = false;
+  uint64_t first_traffic_count_ = 0;  // when the test began
   bool has_written_cores_ = false;
   ClientAlarm setup_alarm_;
   const ProcessHost* upgraded_last_ = nullptr;

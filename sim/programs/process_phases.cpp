@@ -13,6 +13,8 @@
 
 namespace tally::sim {
 
+constexpr Duration kHarnessBootMax = std::chrono::minutes(10);
+
 void ProcessCluster::start() {
   if (has_stages(run_.spec.params)) set_noise(run_.spec.subject.planner->calm());
   if (programs_.setup.has_first_start() || has_stages(run_.spec.params)) {
@@ -37,10 +39,22 @@ void ProcessCluster::on_event(const Event& event) {
 
 void ProcessCluster::after_event() {
   write_cores_if_due();
+  if (phase_ <= Phase::kComeUp) release_services();
   while (is_complete()) {
     is_over_ = phase_ == Phase::kLastWork;
     if (is_over_) return;
     enter(static_cast<Phase>(static_cast<int>(phase_) + 1));
+  }
+}
+
+void ProcessCluster::release_services() {
+  const auto is_met = [&](const auto& need) {
+    return nodes_[need.first]->service()->has_met(need.second);
+  };
+  for (const auto& node : nodes_) {
+    ServiceLife* service = node->service();
+    if (service == nullptr || !service->is_waiting()) continue;
+    if (std::ranges::all_of(service->rules().needs, is_met) && service->release()) node->run_soon();
   }
 }
 
@@ -50,6 +64,7 @@ bool ProcessCluster::is_complete() const {
     case Phase::kClients: return programs_.now() >= deadline_;
     case Phase::kSetUp: return !setup_ || setup_->has_succeeded() || has_setup_said_complete_;
     case Phase::kSettle: return programs_.now() >= settled_at();
+    case Phase::kFirstCommand: return clients_->is_prepared();
     case Phase::kTest: return is_test_over();  // or on_deadline() ends it
     case Phase::kLastWork: return clients_->is_done() && (test_node_ == nullptr || is_test_over());
     default: return std::ranges::none_of(nodes_, [&](const auto& one) { return waits_for(*one); });
@@ -60,6 +75,13 @@ bool ProcessCluster::is_complete() const {
 // has decided on one.
 VirtualTime ProcessCluster::settled_at() const {
   const ClusterSetup& setup = programs_.setup;
+  if (setup.has_project()) {
+    if (programs_.sdk.is_setup_complete) return entered_at_;
+    if (setup.has_given_start_time) return entered_at_ + setup.starts_within;
+    // A `test` may be the one that says it.
+    const bool is_harness = !setup.test && (programs_.sdk.is_used || !setup.templates.empty());
+    return entered_at_ + (is_harness ? kHarnessBootMax : setup.starts_within);
+  }
   if (!has_stages(run_.spec.params) || setup.shows_readiness() || programs_.sdk.is_setup_complete)
     return entered_at_;
   const bool waits = programs_.sdk.is_used && !setup.has_given_start_time;
@@ -70,7 +92,10 @@ bool ProcessCluster::waits_for(const ProcessHost& node) const {
   if (&node == test_node_) return false;
   switch (phase_) {
     case Phase::kPrepare: return node.is_unprepared();
-    case Phase::kComeUp: return !node.is_up();
+    case Phase::kComeUp:
+      // `setup` may be what makes it healthy.
+      return !node.is_up() ||
+             (node.service() != nullptr && !programs_.setup.setup && !node.has_passed());
     case Phase::kActions: return node.occupies_operator();
     default: return !node.has_passed();
   }
@@ -81,7 +106,7 @@ void ProcessCluster::enter(Phase phase) {
   const VirtualTime now = programs_.now();
   phase_ = phase;
   const VirtualTime last_entered_at = std::exchange(entered_at_, now);
-  deadline_ = now + setup.recovers_within + (phase < Phase::kTest ? setup.starts_within : ms(0));
+  deadline_ = now + (phase < Phase::kTest ? setup.set_up_step_max() : setup.recovers_within);
   switch (phase) {
     case Phase::kPrepare: break;
     case Phase::kComeUp:
@@ -112,19 +137,27 @@ void ProcessCluster::enter(Phase phase) {
       for (const auto& node : nodes_) node->check();
       break;
     case Phase::kSettle:
+      if (setup.has_project()) deadline_ = now + std::max(kHarnessBootMax, setup.starts_within);
       if (!is_complete()) run_.hosts.queue.push(now + setup.starts_within, EventKind::kPhase, 0);
       break;
     case Phase::kClients:
       deadline_ = now;
       if (!has_stages(run_.spec.params)) break;
       if (now - last_entered_at >= setup.starts_within + setup.recovers_within) {
-        findings_.remark(
-            "the boot has waited in vain for setup_complete; give ready_when or "
-            "starts_within_ms");
+        findings_.remark(setup.has_project()
+                             ? "the boot has waited in vain for setup_complete; let a service send "
+                               "it, or shorten the wait with starts_within_ms"
+                             : "the boot has waited in vain for setup_complete; give ready_when or "
+                               "starts_within_ms");
       }
       deadline_ += setup.election_timeout / 10;
       clients_->boot();
       break;
+    case Phase::kFirstCommand:
+      if (clients_->is_prepared()) return;
+      deadline_ = VirtualTime::max();  // the command has its own
+      if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
+      return clients_->prepare();
     case Phase::kTest:
       run_.narrator.write_line(
           {now, {Who::kPhase}, "the cluster is ready; faults and operations count from here"});
@@ -138,17 +171,37 @@ void ProcessCluster::enter(Phase phase) {
   if (!is_complete()) run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
 }
 
+uint64_t ProcessCluster::traffic_count() const {
+  uint64_t count = 0;
+  for (const auto& node : nodes_) count += node->program().contact_count();
+  return count;
+}
+
+// A service may be the workload of its project, and sleep at first.
+bool ProcessCluster::is_warming_up() const {
+  const ClusterSetup& setup = programs_.setup;
+  if (!setup.has_project() || setup.has_workload()) return clients_->is_warming_up();
+  return nodes_.size() > 1 && traffic_count() == first_traffic_count_ &&
+         programs_.plan_delay < 2 * setup.recovers_within;
+}
+
 // The run may have become another one just before, so all that is planned is read only here.
 void ProcessCluster::begin_stage(uint64_t stage) {
+  if (phase_ == Phase::kFirstCommand) {
+    take_own_seed();
+    set_noise(run_.spec.subject.planner->calm());
+    return clients_->prepare();
+  }
   if (phase_ != Phase::kTest) return;
   const Params& params = run_.spec.params;
-  if (stage == 1 && test_node_ == nullptr && clients_->is_warming_up()) {
+  if (stage == 1 && test_node_ == nullptr && is_warming_up()) {
     const Duration pause = ms(std::max<int64_t>(1, stage_ms(params) / 4));
     if (entered_at_ == programs_.test_begin)
       run_.narrator.write_line(
           {programs_.now(), {Who::kPhase}, "further faults wait until a client reaches a node"});
     entered_at_ += pause;
     programs_.plan_delay += pause;
+    run_.clients.postpone(pause);
     run_.result.test_begin += pause;
     return run_.hosts.queue.push(programs_.now() + pause, EventKind::kStage, 0, stage);
   }
@@ -193,6 +246,7 @@ void ProcessCluster::begin_clients() {
   if (run_.spec.params.disk().written_back()) {
     for (const auto& node : nodes_) node->write_back();
   }
+  first_traffic_count_ = traffic_count();
   clients_->start();
   if (test_node_ != nullptr) test_node_->release_test();
   if (has_stages(run_.spec.params)) return;
@@ -216,6 +270,12 @@ void ProcessCluster::heal() {
   run_.result.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
   healed_at_ = programs_.now();
   end_faults();
+  clients_->on_healed();
+  const ClusterSetup& setup = programs_.setup;
+  if (setup.has_project() && !setup.has_workload() && programs_.sdk.is_used && nodes_.size() > 1 &&
+      run_.faults.has_begun())
+    run_.result.work.checks["messages between services"].good =
+        traffic_count() - first_traffic_count_;
   for (const auto& node : nodes_) {
     node->heal();
     run_.faults.start_node(*node);
@@ -237,7 +297,10 @@ void ProcessCluster::on_deadline() {
   }
   const ClusterSetup& setup = programs_.setup;
   std::string why = complaints();
-  const auto first = std::ranges::find_if(nodes_, [&](const auto& one) { return waits_for(*one); });
+  // A service that waits for another one is not the cause.
+  const auto first = std::ranges::min_element(nodes_, {}, [&](const auto& one) {
+    return std::pair(!waits_for(*one), one->service() != nullptr && one->service()->is_waiting());
+  });
   const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (phase_ == Phase::kRejoin) {
     return findings_.report({Oracle::kLiveness,
@@ -248,7 +311,7 @@ void ProcessCluster::on_deadline() {
                              symptom});
   }
   why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
-                    (setup.starts_within + setup.recovers_within) / ms(1), why);
+                    setup.set_up_step_max() / ms(1), why);
   if (run_.faults.has_begun()) {
     return findings_.report(
         {Oracle::kLiveness, "faults in its first start stop the cluster", why, {}, symptom});

@@ -327,7 +327,9 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
   }
   spec.params = planner.draw(subject, scenario, seed);
   planner.override_with(subject, scenario, seed, spec.params);
-  std::string error = params_error(spec.params);
+  Params ranged = spec.params;
+  if (!subject.source.empty()) ranged.set_nodes(9);  // its file decides, and may have more
+  std::string error = params_error(ranged);
   if (error.empty()) error = planner.error_in(subject, spec.params);
   if (error.empty()) error = ignored_assignment_error(subject, assigned, spec.params);
   if (!error.empty()) {
@@ -482,6 +484,7 @@ Scenario explicit_scenario(const RunSpec& spec) {
   const ClusterSource& source = spec.subject.source;
   if (!source.file.empty()) scenario.set_cluster(source.file);
   if (source.command) *scenario.mutable_command() = *source.command;
+  if (source.compose.has_config()) *scenario.mutable_compose() = source.compose;
   *scenario.mutable_params() = shown_params(spec.subject, spec.params);
   // Switch random faults off, by setting their interval to 0. The scenario lists all faults of the
   // plan explicitly, so running it must not add any more.

@@ -44,6 +44,13 @@ std::vector<std::string> neglected_faults(const Work& work) {
     if (attempts.total() < kAttemptCountMin || attempts.good > 0) continue;
     reasons.push_back(fmt::format("the action {} never succeeds", excerpt(name)));
   }
+  for (const auto& [name, attempts] : work.commands) {
+    // Other commands may well run until they are killed.
+    if (name.find("/finally_") != name.npos && attempts.unfinished > 0 &&
+        attempts.unfinished == attempts.total())
+      reasons.push_back(
+          fmt::format("{} never runs, because other commands do not end", excerpt(name)));
+  }
   const auto has_fired = [](const auto& row) { return row.second.good > 0; };
   if (!work.faults.empty() && std::ranges::none_of(work.faults, has_fired)) {
     reasons.emplace_back("no fault has had an effect");
@@ -131,6 +138,7 @@ std::string step_coverage_text(const StepTable& steps) {
 Json work_json(const Work& work) {
   Json all = Json::object();
   for (const WorkTable& table : kWorkTables) {
+    if (table.rows == &Work::commands && work.commands.empty()) continue;
     Json rows = Json::object();
     for (const auto& [name, attempts] : work.*table.rows) {
       Json row = Json::object();

@@ -19,9 +19,10 @@ struct WorkTable {
 };
 inline constexpr std::array kAttemptFields = {&Attempts::good, &Attempts::bad,
                                               &Attempts::unfinished};
-inline constexpr std::array<WorkTable, 4> kWorkTables = {
+inline constexpr std::array<WorkTable, 5> kWorkTables = {
     {{"requests", &Work::requests, {"answered", "failed", "unknown"}},
      {"actions", &Work::actions, {"succeeded", "failed", "interrupted"}},
+     {"commands", &Work::commands, {"succeeded", "failed", "interrupted"}},
      {"faults", &Work::faults, {"fired", "idle"}},
      {"checks", &Work::checks, {"checked", "missed"}}}};
 

@@ -29,7 +29,14 @@ void ClientSchedule::release_until(VirtualTime end) {
   }
 }
 
-void ClientSchedule::start() {
+void ClientSchedule::postpone(Duration pause) {
+  rest_until(queue_.now() + pause);
+  started_at_ += pause;
+  for (StartedOperation& started : started_) started.at += pause;
+}
+
+void ClientSchedule::start(Duration first_pause_max) {
+  first_pause_max_ = first_pause_max;
   started_at_ = queue_.now();
   Lane fresh;
   fresh.began_at = started_at_;
@@ -95,6 +102,7 @@ void ClientSchedule::schedule_next(const Lane& lane) {
     const Duration lag = pause / 128;
     pause += beat - (queue_.now() + pause).time_since_epoch() % beat + lag;
   }
+  if (lane.id.sequence == 0) pause %= first_pause_max_;
   push(queue_.now() + pause);
 }
 

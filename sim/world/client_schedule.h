@@ -117,7 +117,9 @@ class ClientSchedule {
   void release_until(VirtualTime end);
 
   // Schedules the first operations. The times of given operations count from now.
-  void start();
+  void start(Duration first_pause_max = Duration::max());
+  // No operation begins for so long, and the times of all later ones leave this pause out.
+  void postpone(Duration pause);
   // Prevents all lanes from beginning new operations. Operations in flight continue.
   void stop() { is_stopped_ = true; }
   // Lets the lanes go on. Those that stop() has turned away are scheduled again.
@@ -175,6 +177,7 @@ class ClientSchedule {
   std::set<OperationId> held_;  // the last operations of the lanes that wait for a later stage
   AddDetails add_details_;
   VirtualTime started_at_{};
+  Duration first_pause_max_ = Duration::max();
   bool is_stopped_ = false;
   std::vector<OperationId>
       stopped_;  // the last operations of the lanes that stop() has turned away

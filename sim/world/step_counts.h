@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "sim/plan/scenario.pb.h"
+#include "sim/plan/subject.h"
 #include "sim/world/step.h"
 #include "sim/world/work.h"
 
@@ -55,7 +56,7 @@ class StepCounts {
     StepRow row = {};
     uint64_t counted_period = UINT64_MAX;  // the last one in which it counts for s
     // By host: the position in `places_` of the last passage. The next one mostly has the same.
-    std::array<uint32_t, 9> last_places{};
+    std::array<uint32_t, kProgramNodesMax> last_places{};
     uint64_t socket_count = 0;  // in this period; for a line, of the sends that have followed it
   };
   struct Place {
@@ -73,7 +74,7 @@ class StepCounts {
   std::unordered_map<uint64_t, uint32_t> step_by_hash_;
   std::vector<Place> places_;
   std::unordered_map<uint64_t, uint32_t> place_by_hash_;
-  std::array<uint32_t, 9> last_steps_{};    // by host
+  std::array<uint32_t, kProgramNodesMax> last_steps_{};  // by host
   std::array<uint32_t, 9> unsent_lines_{};  // by host: the last line, until a send follows
   std::array<uint64_t, 6> place_counts_{};  // in this period, by StepType
   std::array<uint64_t, 6> step_counts_{};

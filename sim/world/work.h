@@ -30,6 +30,7 @@ using StepTable = std::map<std::string, StepRow>;
 struct Work {
   AttemptsByName requests;  // that began before healing: answered, failed, unknown
   AttemptsByName actions;   // succeeded, failed, interrupted
+  AttemptsByName commands;  // of test templates, like actions
   AttemptsByName faults;    // that began: with an effect, without
   // What the model needs to see before healing: how often it has, and the attempts that gave none.
   AttemptsByName checks;

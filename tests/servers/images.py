@@ -2,7 +2,7 @@
 """Makes small container images from the programs of this computer.
 
 As a program, it stands in for `docker build` and `docker save -o FILE`, with an image that has
-what examples/ci/Dockerfile would install.
+what the Dockerfile of examples/ci or examples/payments would install.
 """
 
 import gzip
@@ -81,10 +81,42 @@ def save(path, *layers, **config):
     pathlib.Path(path).write_bytes(tar_of(layout(*layers, **config)))
 
 
+def save_tagged(path, images):
+    """Writes what `docker save` would. `images` has a layer and a configuration for each tag."""
+    members, manifest = {}, []
+    for tag, (layer, config) in images.items():
+        tar = layer if isinstance(layer, bytes) else tar_of(layer)
+        settings = {"os": "linux", "architecture": "amd64", "config": config,
+                    "rootfs": {"type": "layers", "diff_ids": [digest_of(tar)]}}
+        names = ["blobs/" + add_blob(members, "", one)["digest"].replace(":", "/")
+                 for one in (settings, tar)]
+        manifest.append({"Config": names[0], "RepoTags": [tag], "Layers": names[1:]})
+    pathlib.Path(path).write_bytes(tar_of(members | {"manifest.json": json.dumps(manifest)}))
+
+
+def save_payments(path):
+    layer = programs("sh", "rm", "locale", "redis-server", "redis-cli")
+    layer |= {"etc/passwd": "root:x:0:0::/:/bin/sh\npostgres:x:70:70::/:/bin/sh\n",
+              "var/lib/postgresql": folder(uid=70), "usr/bin/python3": link("python3.11")}
+    packages = "psycopg2", "redis", "async_timeout", "deprecated", "packaging", "wrapt"
+    trees = ["lib/postgresql/15", "share/postgresql/15", "lib/python3.11",
+             *(f"lib/python3/dist-packages/{name}" for name in packages)]
+    files = [pathlib.Path("/usr/bin/python3.11"), pathlib.Path("/usr/share/zoneinfo/UTC"),
+             *(one for tree in trees for one in pathlib.Path("/usr", tree).rglob("*")
+               if one.is_file() and not re.search("llvm|bitcode|/config-|/test/", str(one)))]
+    code = [one for one in files if one.suffix == ".so" or one.parent.name == "bin"]
+    listed = subprocess.run(["ldd", *code], capture_output=True, text=True, check=False).stdout
+    files += map(pathlib.Path, sorted(set(re.findall(r"(/\S+) \(0x", listed))))
+    layer |= {str(one)[1:]: {"content": one.read_bytes(), "mtime": int(one.stat().st_mtime)}
+              for one in files}
+    search_path = "PATH=/usr/lib/postgresql/15/bin:/usr/bin:/bin"
+    save_tagged(path, {"payments:latest": (layer, {"Env": [search_path]})})
+
+
 def save_redis(path):
     save(path, programs("redis-server", "redis-check-aof", "sh", "find", "sync", "dd"),
          Cmd=["redis-server"], Volumes={"/data": {}}, WorkingDir="/data")
 
 
 if __name__ == "__main__" and sys.argv[1:3] == ["save", "-o"]:
-    save_redis(sys.argv[3])
+    (save_payments if sys.argv[4:] == ["payments"] else save_redis)(sys.argv[3])

@@ -261,7 +261,7 @@ const ErrorCase kErrorCases[] = {
     {"fault { kind: DISK_FULL target { node: 1 } room_bytes: -1 trigger { at_ms: 5 } }",
      "room_bytes"},
     {"fault { kind: DISK_STALL trigger { at_ms: 5 } }",
-     "fault 1 has 0 targets, but disk_stall takes 1 to 9"},
+     "fault 1 has 0 targets, but disk_stall takes 1 to 32"},
     {"fault { kind: BIT_ROT target { node: 1 } place: -1 trigger { at_ms: 5 } }", "place"},
     {"fault { kind: WIPE target { node: 1 } place: 1 trigger { at_ms: 5 } }", "wipe does not take"},
     {"fault { kind: CRASH target { node: 1 } restart: true trigger { at_ms: 5 } }",

@@ -133,6 +133,7 @@ lint_workflow() {
 }
 
 check_tests() {
+  if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
   build release
   run_suite release scripts "${long_tests[@]}"
 }
@@ -315,6 +316,8 @@ check_servers() {
   need_unstable
   build release tallysim tallyd tallyctl tallyd_racy
   TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py docs/bugs/etcd-watch.md
+  if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/compose_page.py
   [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd
   TALLY_OLD_BIN_DIR=${TALLY_OLD_BIN_DIR:-$top/build/release-75526544/tree/build/release/bin} \
     python3 -B tests/servers/full.py

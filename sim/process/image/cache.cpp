@@ -103,12 +103,9 @@ ImageEntry cached_tree(const std::string& path, const SavedImage& saved,
   return top;
 }
 
-}  // namespace
-
-ImagePtr open_image(const std::string& path) {
-  const SavedImage saved = read_saved_image(path);
+ImagePtr unpacked_image(const std::string& path, const SavedImage& saved, const std::string& name) {
   const auto image = std::make_shared<Image>();
-  image->name = (fs::path(path) / "").parent_path().filename();
+  image->name = name;
   image->digest = saved.digest;
   image->config = saved.config;
   const fs::path folder = cache_folder() / saved.digest.substr(saved.digest.find(':') + 1);
@@ -121,8 +118,23 @@ ImagePtr open_image(const std::string& path) {
                     printable(folder.parent_path().string()), error.code().message()),
         true};
   }
-  image->account = account_of(*image);
+  image->account = account_of(*image, image->config.user);
   return image;
+}
+
+}  // namespace
+
+ImagePtr open_image(const std::string& path) {
+  return unpacked_image(path, read_saved_image(path),
+                        (fs::path(path) / "").parent_path().filename());
+}
+
+std::map<std::string, ImagePtr> open_tagged_images(const std::string& path,
+                                                   const std::set<std::string>& tags) {
+  std::map<std::string, ImagePtr> images;
+  for (const auto& [tag, saved] : read_tagged_images(path, tags))
+    images[tag] = unpacked_image(path, saved, tag);
+  return images;
 }
 
 }  // namespace tally::sim

@@ -100,8 +100,8 @@ std::string ImageEntry::resolve(std::string_view path) const {
   return done;
 }
 
-Account account_of(const Image& image) {
-  std::vector<std::string_view> given = parts_of(image.config.user, ':');
+Account account_of(const Image& image, const std::string& name) {
+  std::vector<std::string_view> given = parts_of(name, ':');
   given.resize(2);
   std::string user(given[0].empty() ? "0" : given[0]);
   std::string group(given[1].empty() ? "0" : given[1]);
@@ -132,7 +132,7 @@ ImagePtr open_root(const std::string& folder) try {
   image->folder = fs::canonical(folder);
   uint64_t count = 0;
   scan_folder(image->folder, image->top, true, count);
-  image->account = account_of(*image);
+  image->account = account_of(*image, "");
   return image;
 } catch (const fs::filesystem_error& error) {
   throw ImageError{

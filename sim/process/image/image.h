@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,6 +40,12 @@ struct ImageEntry {
   std::map<std::string, ImageEntry, std::less<>> entries{};
 };
 
+struct HealthCheck {
+  std::vector<std::string> test{};  // begins with NONE, CMD or CMD-SHELL
+  int64_t interval_ns = 0;          // 0 if it is not given
+  int64_t timeout_ns = 0;
+};
+
 // What a Dockerfile has set.
 struct ImageConfig {
   std::vector<std::string> entrypoint;
@@ -48,6 +55,8 @@ struct ImageConfig {
   std::string directory;
   std::string user;
   int stop_signal = 15;
+  HealthCheck health{};
+  std::vector<std::string> ports{};  // such as "6379/tcp"
 };
 
 // Whom USER means.
@@ -77,7 +86,12 @@ inline constexpr uint64_t kImageEntriesMax = 1'000'000;
 ImagePtr open_image(const std::string& path);
 ImagePtr open_root(const std::string& folder);
 
-Account account_of(const Image& image);
+// Opens those of the images with these tags that the file has.
+std::map<std::string, ImagePtr> open_tagged_images(const std::string& path,
+                                                   const std::set<std::string>& tags);
+// `name` is what USER could say.
+Account account_of(const Image& image, const std::string& name);
+int signal_named(const std::string& name);
 // Keeps empty parts.
 std::vector<std::string_view> parts_of(std::string_view text, char separator);
 

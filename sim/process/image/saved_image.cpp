@@ -45,15 +45,14 @@ std::vector<std::string> texts_in(JsonField field) {
   return texts;
 }
 
-int signal_named(const std::string& name) {
-  for (int signal = 1; signal <= 64; ++signal) {
-    const std::string known =
-        signal < 32 ? sigabbrev_np(signal) : fmt::format("RTMIN+{}", signal - 34);
-    for (const std::string& form : {known, "SIG" + known, std::to_string(signal)}) {
-      if (strcasecmp(form.c_str(), name.c_str()) == 0) return signal;
-    }
+// `docker save` keeps no digests of registries, and Podman puts "localhost/" before its own builds.
+std::string plain_tag(std::string_view tag) {
+  tag = tag.substr(0, tag.find('@'));
+  for (const std::string_view prefix :
+       {"index.docker.io/", "docker.io/", "localhost/", "library/"}) {
+    if (tag.starts_with(prefix)) tag.remove_prefix(prefix.size());
   }
-  throw ImageError{fmt::format("its STOPSIGNAL {} is no signal", excerpt(name))};
+  return std::string(tag) + (tag.find(':', tag.rfind('/') + 1) == tag.npos ? ":latest" : "");
 }
 
 ImageConfig config_in(JsonField json) {
@@ -65,6 +64,15 @@ ImageConfig config_in(JsonField json) {
   }
   if (const std::string name = text_in(json["StopSignal"]); !name.empty())
     config.stop_signal = signal_named(name);
+  if (!is_absent(json["ExposedPorts"])) {
+    for (const auto& field : json["ExposedPorts"].get_object())
+      config.ports.emplace_back(field.key);
+  }
+  const JsonField health = json["Healthcheck"];
+  const auto span = [&](const char* key) {
+    return is_absent(health[key]) ? 0 : health[key].get_int64().value();
+  };
+  config.health = {texts_in(health["Test"]), span("Interval"), span("Timeout")};
   return config;
 }
 
@@ -97,12 +105,23 @@ class ManifestReader {
       kept_bytes += text.size() + member.name.size() + member.link.size() + 100;
       if (kept_bytes > 16 * kTextBytesMax) throw ImageError{"it has over 64 MiB of names and JSON"};
     });
-  }
-
-  SavedImage choose() {
     if (!has("manifest.json") && !has("index.json")) throw ImageError{kNoImage};
     if (has("manifest.json")) add_list("manifest.json", "");
     if (images_.empty() && has("index.json")) add_list("index.json", "");
+  }
+
+  std::map<std::string, SavedImage> choose_by(const std::set<std::string>& wanted) const {
+    std::map<std::string, SavedImage> found;
+    for (const auto& [tags, levels] : variants_) {
+      for (const std::string& name : wanted) {
+        if (std::ranges::count(parts_of(tags, ' '), plain_tag(name), plain_tag) > 0)
+          found[name] = images_.at(*levels.rbegin()->second.begin());
+      }
+    }
+    return found;
+  }
+
+  SavedImage choose() const {
     std::set<std::string> digests;
     std::set<std::string> names;
     for (const auto& [tag, levels] : variants_) {
@@ -169,7 +188,8 @@ class ManifestReader {
     for (const JsonField& one : items_in(json["manifests"])) {
       // An index also lists the platforms that were not pulled.
       if (!is_absent(one["platform"]) && !has(blob_of(one))) continue;
-      const std::string own = text_in(one["annotations"]["org.opencontainers.image.ref.name"]);
+      std::string own = text_in(one["annotations"]["io.containerd.image.name"]);
+      if (own.empty()) own = text_in(one["annotations"]["org.opencontainers.image.ref.name"]);
       add_list(blob_of(one), own.empty() ? tag : own, text_in(one["platform"]["variant"]));
     }
   }
@@ -201,6 +221,15 @@ class ManifestReader {
   std::map<std::string, std::map<int, std::set<std::string>>> variants_;
   std::set<std::string> platforms_;
 };
+
+ManifestReader read_manifest(const std::string& path) try {
+  return ManifestReader(path);
+} catch (const simdjson::simdjson_error& error) {
+  throw ImageError{fmt::format("its manifest or configuration is malformed: {}", error.what())};
+} catch (const fs::filesystem_error& error) {
+  throw ImageError{
+      fmt::format("{}: {}", printable(error.path1().string()), error.code().message())};
+}
 
 std::ifstream open_to_read(const fs::path& path) {
   if (!fs::is_regular_file(path)) throw ImageError{"it is neither a file nor a folder"};
@@ -240,13 +269,22 @@ void for_each_member(const std::string& path,
   }
 }
 
-SavedImage read_saved_image(const std::string& path) try {
-  return ManifestReader(path).choose();
-} catch (const simdjson::simdjson_error& error) {
-  throw ImageError{fmt::format("its manifest or configuration is malformed: {}", error.what())};
-} catch (const fs::filesystem_error& error) {
-  throw ImageError{
-      fmt::format("{}: {}", printable(error.path1().string()), error.code().message())};
+SavedImage read_saved_image(const std::string& path) { return read_manifest(path).choose(); }
+
+std::map<std::string, SavedImage> read_tagged_images(const std::string& path,
+                                                     const std::set<std::string>& tags) {
+  return read_manifest(path).choose_by(tags);
+}
+
+int signal_named(const std::string& name) {
+  for (int signal = 1; signal <= 64; ++signal) {
+    const std::string known =
+        signal < 32 ? sigabbrev_np(signal) : fmt::format("RTMIN+{}", signal - 34);
+    for (const std::string& form : {known, "SIG" + known, std::to_string(signal)}) {
+      if (strcasecmp(form.c_str(), name.c_str()) == 0) return signal;
+    }
+  }
+  throw ImageError{fmt::format("its STOPSIGNAL {} is no signal", excerpt(name))};
 }
 
 }  // namespace tally::sim

@@ -1,4 +1,4 @@
-// Finds the one image for x86-64 Linux in what `docker save`, `podman save` or skopeo has written:
+// Finds the images for x86-64 Linux in what `docker save`, `podman save` or skopeo has written:
 // a tar file or a folder, with Docker's manifest.json or OCI's index.json.
 #pragma once
 
@@ -22,6 +22,8 @@ struct SavedImage {
 
 // Reads no layer.
 SavedImage read_saved_image(const std::string& path);
+std::map<std::string, SavedImage> read_tagged_images(const std::string& path,
+                                                     const std::set<std::string>& tags);
 
 // A file in the tar file or folder.
 struct SavedMember {

@@ -112,10 +112,7 @@ class FreeClients final : public ProgramClients {
 
   uint64_t contact_count() const {
     uint64_t count = 0;
-    for (const Free& one : all_) {
-      for (uint32_t node = 0; node < programs_.node_count(); ++node)
-        count += one.program->recorder().contact_with(node).attempt_count;
-    }
+    for (const Free& one : all_) count += one.program->contact_count();
     return count;
   }
 

@@ -1,4 +1,4 @@
-// The two ways in which clients use real servers. Both fill the history of the run.
+// The three ways in which clients use real servers.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,9 @@ class ProgramClients {
 
   // The boot is nearly over. Programs that only wait for requests can start.
   virtual void boot() {}
+  // The run has its own seed. The test waits until is_prepared().
+  virtual void prepare() {}
+  virtual bool is_prepared() const { return true; }
   // The test begins.
   virtual void start() = 0;
   // Returns true while faults should wait, because no client has begun its work.
@@ -24,6 +27,8 @@ class ProgramClients {
   // These handle the events kClientOperation and kClientWake.
   virtual void on_operation(uint32_t /*client*/, uint64_t /*lane*/) {}
   virtual void wake(uint32_t client) = 0;
+  // The faults are over.
+  virtual void on_healed() {}
   // The nodes are healed. The clients do their last work, and report it if that takes too long.
   virtual void probe() = 0;
   virtual bool is_done() const = 0;
@@ -40,5 +45,10 @@ std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSc
 // exit with 0. If there is a model, the output of all clients together is a history.
 std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSchedule& clients,
                                                   CallHistory& history);
+
+// The clients have no machines. They start the commands of a test template on the nodes.
+std::unique_ptr<ProgramClients> make_template_clients(
+    Programs& programs, ClientSchedule& clients,
+    const std::vector<std::unique_ptr<ProcessHost>>& nodes);
 
 }  // namespace tally::sim

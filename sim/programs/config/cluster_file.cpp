@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <filesystem>  // allow(os-header): a project is read before any run
 #include <utility>
 
 #include "core/text.h"
@@ -11,8 +12,10 @@
 #include "sim/plan/text_format.h"
 #include "sim/programs/config/cluster.pb.h"
 #include "sim/programs/config/command_text.h"
+#include "sim/programs/config/compose_project.h"
 #include "sim/programs/config/field_reader.h"
 #include "sim/programs/config/real_files.h"
+#include "sim/programs/config/templates.h"
 #include "sim/programs/config/test_command.h"
 #include "sim/world/digest.h"
 #include "sim/world/narrator.h"
@@ -20,14 +23,16 @@
 namespace tally::sim {
 namespace {
 
-// The limit of the parameter `nodes`.
-constexpr int64_t kProgramNodesMax = 9;
-
 constexpr FaultKind kProgramFaults[] = {
     PARTITION,  ISOLATE_LEADER, ONE_WAY,       BRIDGE,        RING,       FLAP,
     SLOW_LINK,  RESET_LINKS,    RESET_CLIENTS, CRASH,         CRASH_ALL,  CRASH_POINT,
     KILL,       STOP,           PAUSE,         STALL_THREADS, CLOCK_JUMP, SLOW_DISK,
     DISK_STALL, SYNC_FAILS,     DISK_FULL,     DELAY_THREADS, BUSY,       SLOW_LOOPBACK};
+// Otherwise, the first failure of an application would often be that of its database.
+constexpr FaultKind kProjectFaults[] = {PARTITION,     ONE_WAY,       BRIDGE, RING,         FLAP,
+                                        SLOW_LINK,     RESET_LINKS,   KILL,   STOP,         PAUSE,
+                                        STALL_THREADS, DELAY_THREADS, BUSY,   SLOW_LOOPBACK};
+
 // For a test without servers. Hardly any would survive a thread that stalls for seconds.
 constexpr FaultKind kLoneTestFaults[] = {DELAY_THREADS, BUSY, SLOW_LOOPBACK};
 
@@ -55,6 +60,7 @@ class ClusterReader : public FieldReader {
     read_faults();
     error_ = command != nullptr ? set_up_test(*command, setup_) : read_machines(*this);
     error_ = read_model(*this);
+    if (project_ != nullptr && error_.empty()) read_templates();
     check_admitted_faults();
     setup_.harmless_lacks = {file_.harmless_lacks().begin(), file_.harmless_lacks().end()};
     return error_;
@@ -62,7 +68,7 @@ class ClusterReader : public FieldReader {
 
  private:
   void count_nodes() {
-    if (file_.nodes().empty()) {
+    if (file_.nodes().empty() && project_ == nullptr) {
       refuse("nodes", "the file needs nodes, such as: nodes { count: 1 run: \"redis-server\" }");
     }
     for (int kind = 0; kind < file_.nodes_size(); ++kind) {
@@ -77,6 +83,34 @@ class ClusterReader : public FieldReader {
         refuse(field + ".count", fmt::format("a cluster has at most {} nodes", kProgramNodesMax));
       }
     }
+    if (project_ != nullptr) kinds_.insert(kinds_.end(), project_->replicas().size(), kService);
+    if (std::ssize(kinds_) > kProgramNodesMax)
+      refuse("compose", fmt::format("a cluster has at most {} nodes", kProgramNodesMax));
+  }
+
+  void read_templates() {
+    std::vector<TestTemplate> found = find_templates(setup_);
+    if (found.empty() && !setup_.has_workload()) {
+      setup_.warnings.insert(
+          "the project has no `test`, test template or client, so only crashes and health are "
+          "checked, and any assertions of its services");
+    }
+    if (found.empty()) return;
+    if (setup_.has_workload() || setup_.check)
+      return warn(
+          "compose",
+          "the test templates do not run, because this file has a workload or `check` of its own");
+    setup_.templates = std::move(found);
+    setup_.client_count = kTemplateClientCount;
+    for (const TestTemplate& commands : setup_.templates) {
+      for (const TemplateCommand& command : commands)
+        setup_.nodes[command.node].service->runs_commands = true;
+    }
+    for (size_t number = 0; number < kinds_.size(); ++number) {
+      if (!setup_.is_spared(number)) return;
+    }
+    setup_.warnings.insert("all services have test commands, so none is killed, stopped or paused");
+    std::erase_if(setup_.faults, [](FaultKind kind) { return !can_hit_test(kind); });
   }
 
   void read_times() {
@@ -151,6 +185,8 @@ class ClusterReader : public FieldReader {
   void read_faults() {
     if (file_.survives().empty())
       setup_.faults = {std::begin(kProgramFaults), std::end(kProgramFaults)};
+    if (file_.survives().empty() && project_ != nullptr)
+      setup_.faults = {std::begin(kProjectFaults), std::end(kProjectFaults)};
     std::erase_if(setup_.faults, [&](FaultKind kind) { return !kind_error(kind).empty(); });
     if (!file_.has_test()) setup_.faults.erase(SLOW_LOOPBACK);  // few servers talk to themselves
     add_faults("survives", file_.survives());
@@ -191,15 +227,41 @@ class ClusterReader : public FieldReader {
   }
 };
 
+std::string read_with_project(const std::string& path, const ClusterFile& file,
+                              const FieldLocations& locations, ClusterSetup& setup) {
+  const std::string compose = std::filesystem::path(path).parent_path() / file.compose();
+  try {
+    const Project project = load_project(compose, setup.compose, setup.warnings);
+    ClusterFile whole = file;
+    whole.set_compose(setup.compose.config());
+    setup.hash = hash_of(whole);
+    return ClusterReader(path, file, locations, setup, &project).read();
+  } catch (const ProjectError& error) {
+    setup.blames_computer = error.is_environment;
+    return fmt::format("{}: {}", compose, error.text);
+  }
+}
+
 }  // namespace
 
 std::string read_cluster_file(const std::string& path, ClusterSetup& setup) {
   const CleanText text = read_cluster_text(path);
-  if (!text.ok()) return fmt::format("{}: {}", printable(path), text.error);
   ClusterFile file;
   FieldLocations locations;
-  std::string error = parse_text(text.text, path, UnknownFields::kRefused, file, &locations);
+  std::string error = text.ok()
+                          ? parse_text(text.text, path, UnknownFields::kRefused, file, &locations)
+                          : fmt::format("{}: {}", printable(path), text.error);
+  if ((!error.empty() || file.ByteSizeLong() == 0) && is_compose_file(path)) {
+    file.Clear();
+    file.set_compose(std::filesystem::path(path).filename());
+    return read_with_project(path, file, {}, setup);
+  }
   if (!error.empty()) return error;
+  if (file.has_compose()) return read_with_project(path, file, locations, setup);
+  if (!setup.compose.environment().empty())
+    return "--env needs a command after --, or a compose project; a cluster file has the field "
+           "`environment`";
+  setup.compose.Clear();
   setup.hash = hash_of(file);
   return ClusterReader(path, file, locations, setup).read();
 }

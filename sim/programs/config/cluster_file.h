@@ -11,6 +11,7 @@
 
 #include "sim/plan/scenario.pb.h"
 #include "sim/process/machine.h"
+#include "sim/programs/config/service_rules.h"
 #include "sim/programs/findings/findings.h"
 #include "sim/programs/models/model.h"
 
@@ -18,6 +19,9 @@ namespace tally::sim {
 
 // Where the `check` program finds the history in EDN.
 inline constexpr std::string_view kHistoryPath = "/run/history.edn";
+
+// The limit of the parameter `workload.clients`.
+inline constexpr int64_t kProgramClientsMax = 64;
 
 // How a node is replaced with a new member.
 struct MemberCommands {
@@ -48,6 +52,7 @@ struct Launch {
   std::shared_ptr<const Launch> upgrade;  // differs only in its commands
   std::optional<MemberCommands> member;
   std::map<std::string, ProgramStart> actions;  // by name
+  std::shared_ptr<ServiceRules> service;        // null unless it comes from a compose project
 };
 
 struct ClusterSetup {
@@ -77,13 +82,24 @@ struct ClusterSetup {
   std::set<std::string> harmless_lacks;
   std::map<std::string, std::string> mounts;
   std::vector<std::string> node_names;
-  std::map<std::string, ImagePtr> images;  // by their real paths
+  std::map<size_t, std::string> host_lines;  // all names of each service
+  os::Addresses addresses;
+  std::vector<TestTemplate> templates;
+  ComposeRecord compose;                   // its `config` is there if the cluster has a project
+  std::map<std::string, ImagePtr> images;  // by their real paths or tags
   std::set<std::string> warnings;
   bool blames_computer = false;  // for the error of read_cluster_file()
   uint64_t hash = 0;             // of the file, without its comments and layout
 
   // Clients are client0, client1 and so on.
   std::string host_name(size_t number) const;
+  bool has_project() const { return compose.has_config(); }
+  // Returns false if only the nodes themselves can cause work.
+  bool has_workload() const { return test || client_count > 0; }
+  // Returns true if the node meets only the faults that can_hit_test().
+  bool is_spared(size_t number) const;
+  // The time for each step of the set-up.
+  Duration set_up_step_max() const;
   // Sets which files the machine has.
   void give_files(const Launch& launch, MachineOptions& options) const;
   // Returns true if the programs show when the cluster is ready.
@@ -107,7 +123,8 @@ struct ClusterSetup {
   uint32_t node_of_client(size_t client) const { return data_nodes[client % data_nodes.size()]; }
 };
 
-// Returns "", or the first error as "file:line:column: reason".
+// Returns "", or the first error as "file:line:column: reason". Also takes a compose file, for
+// which it needs `setup.compose`.
 std::string read_cluster_file(const std::string& path, ClusterSetup& setup);
 // The same for a cluster whose only node runs this test.
 std::string read_test_command(const TestCommand& command, ClusterSetup& setup);

@@ -4,6 +4,7 @@
 
 #include "core/text.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/programs/config/compose_project.h"
 #include "sim/programs/config/containers.h"
 #include "sim/programs/config/field_reader.h"
 #include "sim/programs/config/real_files.h"
@@ -13,16 +14,14 @@
 namespace tally::sim {
 namespace {
 
-// The limit of the parameter `workload.clients`.
-constexpr int64_t kProgramClientsMax = 64;
-
 class MachineReader : public FieldReader {
  public:
   explicit MachineReader(const FieldReader& so_far) : FieldReader(so_far) {}
 
   std::string read() {
     list_nodes();
-    for (size_t number = 0; number < kinds_.size(); ++number) read_node(number);
+    for (size_t number = 0; number < own_count_; ++number) read_node(number);
+    if (project_ != nullptr && error_.empty()) read_project();
     if (setup_.data_nodes.empty()) refuse("nodes", "some nodes must have data");
     if (!error_.empty()) return error_;
     read_clients();
@@ -40,15 +39,16 @@ class MachineReader : public FieldReader {
 
   // Sets the placeholders that are the same on all machines.
   void list_nodes() {
-    for (size_t number = 0; number < kinds_.size(); ++number) read_name(number);
+    for (size_t number = 0; number < own_count_; ++number) read_name(number);
+    if (project_ != nullptr) name_services();
     error_ = read_test_node(*this);
     values_["here"] = real_.here();
     for (uint32_t number = 0; number < kinds_.size(); ++number) {
-      if (!is_test_of_others(number)) add_to_list(values_["ips"], ",", machine_ip(number));
-      values_[fmt::format("ip{}", number + 1)] = machine_ip(number);
+      if (!is_test_of_others(number)) add_to_list(values_["ips"], ",", ip_of(number));
+      values_[fmt::format("ip{}", number + 1)] = ip_of(number);
     }
     std::string peers;
-    for (size_t number = 0; number < kinds_.size(); ++number) {
+    for (size_t number = 0; number < own_count_; ++number) {
       if (is_test_of_others(number)) continue;
       enter_machine(number, number + 1);
       const int kind = kinds_[number];
@@ -56,6 +56,37 @@ class MachineReader : public FieldReader {
                   filled(fmt::format("nodes[{}].peer", kind), file_.nodes(kind).peer()));
     }
     if (!peers.empty()) values_["peers"] = peers;
+  }
+
+  std::string ip_of(uint32_t number) const { return os::ip_text(setup_.addresses.ip_of(number)); }
+
+  void name_services() {
+    for (const Replica& replica : project_->replicas()) {
+      if (std::ranges::count(setup_.node_names, replica.name()) > 0)
+        refuse("compose", "two nodes have the name " + replica.name());
+      setup_.node_names.push_back(replica.name());
+    }
+    set_up_network(*project_, setup_);
+  }
+
+  void read_project() {
+    add_services(*project_, setup_);
+    // Clients ask those that offer their port, or else any port, or else all that stay.
+    std::map<int, std::vector<uint32_t>> by_rank;
+    for (auto number = static_cast<uint32_t>(own_count_); number < kinds_.size(); ++number) {
+      Launch& launch = setup_.nodes[number];
+      enter_machine(number, number + 1);
+      if (setup_.test != number) read_commands("compose", {}, launch);
+      const std::set<std::string>& ports = launch.service->ports;
+      const bool has_port =
+          !has_client_program() && ports.contains(std::to_string(file_.clients().redis_port()));
+      by_rank[setup_.is_spared(number) ? 3
+              : has_port               ? 0
+              : ports.empty()          ? 2
+                                       : 1]
+          .push_back(number);
+    }
+    if (setup_.data_nodes.empty()) setup_.data_nodes = by_rank.begin()->second;
   }
 
   void read_name(size_t number) {
@@ -70,9 +101,9 @@ class MachineReader : public FieldReader {
 
   void enter_machine(size_t number, size_t id) {
     values_["id"] = std::to_string(id);
-    values_["ip"] = machine_ip(static_cast<uint32_t>(number));
+    values_["ip"] = ip_of(static_cast<uint32_t>(number));
     values_["name"] = setup_.host_name(number);
-    if (number >= kinds_.size()) values_["node"] = machine_ip(setup_.node_of_client(id));
+    if (number >= kinds_.size()) values_["node"] = ip_of(setup_.node_of_client(id));
   }
 
   std::string filled(const std::string& field, const std::string& text) {
@@ -188,6 +219,7 @@ class MachineReader : public FieldReader {
   ImagePtr open_image_in(const std::string& field, const std::string& name, bool is_root) {
     const std::string subject =
         fmt::format("the {} '{}'", is_root ? "root" : "image", printable(name));
+    if (!is_root && setup_.images.contains(name)) return setup_.images[name];  // a service has it
     const std::optional<std::string> path = real_.find_input(name);
     if (!path) refuse(field, subject + " does not exist" + (is_root ? "" : saving_advice(name)));
     if (!path || !error_.empty()) return nullptr;
@@ -368,7 +400,8 @@ class MachineReader : public FieldReader {
         static_cast<uint16_t>(within("clients.redis_port", kind.redis_port(), 1, 65535));
     setup_.has_free_clients = kind.free();
     // Then the servers' own assertions and exits are all that is judged.
-    const bool has_no_model = file_.has_model() ? file_.model() == "none" : file_.has_test();
+    const bool has_no_model =
+        file_.has_model() ? file_.model() == "none" : file_.has_test() || project_ != nullptr;
     if (!file_.has_clients() && has_no_model && file_.request().empty()) {
       setup_.has_free_clients = true;
       setup_.client_count = 0;
@@ -406,7 +439,7 @@ class MachineReader : public FieldReader {
 
   void add_readers() {
     for (size_t i = 0; i < setup_.readers.size(); ++i) {
-      values_["node"] = machine_ip(setup_.data_nodes[i]);
+      values_["node"] = ip_of(setup_.data_nodes[i]);
       setup_.readers[i].push_back(client_launch("clients.run", file_.clients().run()));
     }
     if (error_.empty() || is_eventual()) return;
@@ -429,6 +462,8 @@ class MachineReader : public FieldReader {
     setup_.check = client_launch("check", file_.check());
   }
 
+  const size_t own_count_ =
+      kinds_.size() - static_cast<size_t>(std::ranges::count(kinds_, kService));
   RealFiles real_{path_, print_text(file_)};
   Placeholders values_;
 };

@@ -33,7 +33,8 @@ class ModelReader : public FieldReader {
  private:
   void read_row() {
     const bool has_own_rules =
-        !file_.has_model() && (file_.has_check() || file_.request_size() > 0 || file_.has_test());
+        !file_.has_model() && (file_.has_check() || file_.request_size() > 0 || file_.has_test() ||
+                               (project_ != nullptr && setup_.has_free_clients));
     std::string names;
     for (const ModelRow& row : model_rows()) {
       add_to_list(names, &row == &model_rows().back() ? ", or " : ", ", row.name);

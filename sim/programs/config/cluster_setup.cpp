@@ -30,7 +30,17 @@ bool can_hit_test(FaultKind kind) {
 
 bool ClusterSetup::shows_readiness() const {
   const auto shows = [](const Launch& node) { return node.probe || !node.ready_when.empty(); };
-  return setup || std::ranges::any_of(nodes, shows);
+  return setup || has_project() || std::ranges::any_of(nodes, shows);
+}
+
+bool ClusterSetup::is_spared(size_t number) const {
+  const ServiceRules* service = nodes[number].service.get();
+  return test == number || (service != nullptr && (service->runs_commands || service->runs_once));
+}
+
+// The services of a project start one after the other, and may migrate databases on the way.
+Duration ClusterSetup::set_up_step_max() const {
+  return (has_project() && !has_given_start_time ? ms(150'000) : starts_within) + recovers_within;
 }
 
 bool ClusterSetup::has_first_start() const {
@@ -40,6 +50,7 @@ bool ClusterSetup::has_first_start() const {
 
 Duration ClusterSetup::calm_start(const Params& params) const {
   if (test && (has_stages(params) || shows_readiness() || server_count() == 0)) return Duration(0);
+  if (!templates.empty()) return Duration(0);
   if (has_stages(params)) return election_timeout / 4;
   return shows_readiness() ? election_timeout / 2 : starts_within;
 }
@@ -54,8 +65,9 @@ std::string Launch::search_path() const {
 }
 
 std::string ClusterSetup::host_name(size_t number) const {
-  return number < node_names.size() ? node_names[number]
-                                    : fmt::format("client{}", number - node_names.size());
+  if (number < node_names.size()) return node_names[number];
+  // A service may well be called client1.
+  return fmt::format("{}client{}", has_project() ? "tally-" : "", number - node_names.size());
 }
 
 void ClusterSetup::give_files(const Launch& launch, MachineOptions& options) const {
@@ -67,6 +79,11 @@ void ClusterSetup::give_files(const Launch& launch, MachineOptions& options) con
     options.hides = [folder = own_folder](const std::string& path) {
       return is_hidden_from_test(folder, path);
     };
+  }
+  if (launch.service) {
+    options.container = launch.service->container;
+    options.hides = [](const std::string& path) { return is_hidden_from_test("", path); };
+    if (launch.actions.empty()) return;
   }
   for (const auto& mount : mounts) {
     if (!options.image || lies_within(mount.first, kClusterFolder)) options.mounts.insert(mount);

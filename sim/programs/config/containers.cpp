@@ -121,6 +121,18 @@ std::string add_volume(const Image& image, const std::string& path, Volumes& vol
   return {};
 }
 
+void with_lone_machine(const ClusterSetup& setup, const Launch& launch,
+                       const std::function<void(Machine&)>& use) {
+  const Params params;
+  EventQueue queue;
+  SimNetwork network(0, params.network(), 0, 1, 1, {}, queue);
+  SimTcp tcp(0, params, queue, network);
+  MachineOptions options{.tcp = &tcp};
+  setup.give_files(launch, options);
+  Machine machine(options);
+  use(machine);
+}
+
 std::string image_start_error(const ClusterSetup& setup) {
   std::vector<const Launch*> launches;
   for (const Launch& node : setup.nodes) {
@@ -131,13 +143,20 @@ std::string image_start_error(const ClusterSetup& setup) {
   if (!setup.clients.empty()) launches.push_back(&setup.clients.front());
   for (const Launch* launch : launches) {
     if (!launch->start.image) continue;
-    const Params params;
-    EventQueue queue;
-    SimNetwork network(0, params.network(), 0, 1, 1, {}, queue);
-    SimTcp tcp(0, params, queue, network);
-    MachineOptions options{.tcp = &tcp};
-    setup.give_files(*launch, options);
-    const std::string error = Machine(options).start(launch->start);
+    std::string error;
+    with_lone_machine(setup, *launch,
+                      [&](Machine& machine) { error = machine.start(launch->start); });
+    if (launch->service && !error.empty()) {
+      // Another service may yet put the program into a shared volume.
+      const auto may_get_it = [&](const auto& mount) {
+        return !mount.second.volume.empty() && mount.second.real_path.empty();
+      };
+      if (!launch->service->needs.empty() &&
+          std::ranges::any_of(launch->service->container.mounts, may_get_it))
+        continue;
+      return fmt::format("service '{}': {}",
+                         setup.node_names[static_cast<size_t>(launch - setup.nodes.data())], error);
+    }
     if (!error.empty())
       return printable(launch->start.image->name + ": " + error) + entrypoint_advice(launch->start);
   }

@@ -27,6 +27,9 @@ std::string image_program_error(const Launch& launch, const std::string& name);
 std::string add_volume(const Image& image, const std::string& path, Volumes& volumes,
                        const ImagePtr& source = nullptr);
 
+// Makes a machine with the files of `launch`, outside any run.
+void with_lone_machine(const ClusterSetup& setup, const Launch& launch,
+                       const std::function<void(Machine&)>& use);
 // Loads each kind of program that has an image once. Returns why one cannot be loaded, or "".
 std::string image_start_error(const ClusterSetup& setup);
 

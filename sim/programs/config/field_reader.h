@@ -10,15 +10,19 @@
 
 namespace tally::sim {
 
+struct Project;
+
 // Keeps the first error and goes on, so that the steps need not check for one. A `field` is a path
 // such as "nodes[0].run".
 class FieldReader {
  public:
   FieldReader(const std::string& path, const ClusterFile& file, const FieldLocations& locations,
-              ClusterSetup& setup)
-      : path_(path), file_(file), locations_(locations), setup_(setup) {}
+              ClusterSetup& setup, const Project* project = nullptr)
+      : path_(path), file_(file), locations_(locations), setup_(setup), project_(project) {}
 
  protected:
+  static constexpr int kService = -1;
+
   void refuse(const std::string& field, const std::string& reason) {
     if (!error_.empty() || reason.empty()) return;
     std::string place = locations_.of(field);
@@ -65,7 +69,8 @@ class FieldReader {
   const ClusterFile& file_;
   const FieldLocations& locations_;
   ClusterSetup& setup_;
-  std::vector<int> kinds_;  // for each node, its index in ClusterFile.nodes
+  const Project* project_;  // may be null
+  std::vector<int> kinds_;  // for each node, its index in ClusterFile.nodes, or kService
   std::string error_;
 };
 

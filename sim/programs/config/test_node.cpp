@@ -29,7 +29,7 @@ class TestNodeReader : public FieldReader {
          (file_.has_model() && file_.model() != "none")))
       refuse("test",
              "the test is the only node, so there is no server for clients, a model or `setup`");
-    refuse_fields_of_servers(kinds_[number]);
+    if (kinds_[number] != kService) refuse_fields_of_servers(kinds_[number]);
     return error_;
   }
 

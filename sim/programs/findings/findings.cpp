@@ -11,6 +11,24 @@
 #include "sim/programs/findings/names.h"
 
 namespace tally::sim {
+namespace {
+
+// Names the node where it first begins a clause.
+void add_node_name(std::string& message, size_t id, const std::string& name) {
+  const std::string word = fmt::format("n{}", id);
+  for (size_t at = 0; (at = message.find(word, at)) != message.npos; at += word.size()) {
+    const std::string_view before(message.data(), at);
+    const char after = message[at + word.size()];
+    if ((after != ' ' && after != ':' && after != ',') ||
+        !(before.empty() || before.ends_with(", ") || before.ends_with("; ") ||
+          before.ends_with("on ") || before.ends_with("of ")))
+      continue;
+    message.replace(at, word.size(), fmt::format("{} ({})", printable(name), word));
+    return;
+  }
+}
+
+}  // namespace
 
 std::string fit_for_verdict(std::string_view text) {
   constexpr size_t kBytesMax = 2000;
@@ -98,6 +116,7 @@ std::string Findings::message_of(const Finding& finding) const {
   constexpr size_t kQuotedMax = 8;
   std::string message =
       is_about_answers(finding.oracle) ? fit_for_verdict(finding.message) : finding.message;
+  for (size_t i = 0; i < node_names_.size(); ++i) add_node_name(message, i + 1, node_names_[i]);
   size_t count = 0;
   for (const size_t index : std::set(finding.calls.begin(), finding.calls.end())) {
     if (finding.quotes == Finding::Quotes::kNone || ++count > kQuotedMax) break;

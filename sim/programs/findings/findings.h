@@ -52,6 +52,8 @@ class Findings {
   // While the run goes on, a second failure is most likely a consequence of the first. From now on,
   // a known one gives way to one that is new.
   void end_run() { has_run_ended_ = true; }
+  // Messages then say which service each node is.
+  void name_nodes(std::vector<std::string> names) { node_names_ = std::move(names); }
   // Call this after the last report.
   void conclude(RunResult& result);
 
@@ -87,6 +89,7 @@ class Findings {
   std::vector<Violation> also_;
   std::optional<Finding> outlived_;  // the first known one that has not ended the run
   std::map<std::string, uint64_t> remarks_;
+  std::vector<std::string> node_names_;
   std::string doubt_;
   std::string vacuity_;
   bool has_run_ended_ = false;

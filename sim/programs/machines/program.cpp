@@ -53,8 +53,12 @@ MachineOptions Program::options(SimDisk* disk) {
                         .yield_points = launch_.yield_points};
   programs_.setup.give_files(launch_, chosen);
   for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
-    chosen.host_names.push_back(programs_.setup.host_name(number));
+    const auto& lines = programs_.setup.host_lines;
+    chosen.host_names.push_back(lines.contains(number) ? lines.at(number)
+                                                       : programs_.setup.host_name(number));
   }
+  chosen.addresses = programs_.setup.addresses;
+  chosen.shared = programs_.shared_volumes;
   chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
   if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
@@ -138,10 +142,17 @@ bool Program::start(const ProgramStart& command) {
   last_crash_.reset();
   last_line_ = {};
   started_at_ = programs_.now();
-  entrypoint_advice_ = entrypoint_advice(command);
+  entrypoint_advice_ = launch_.service ? "" : entrypoint_advice(command);
   const std::string error = machine_.start(command);
   if (!error.empty()) programs_.findings.give_up("a program cannot be loaded: " + error);
   return error.empty();
+}
+
+uint64_t Program::contact_count() const {
+  uint64_t count = 0;
+  for (uint32_t node = 0; node < programs_.node_count(); ++node)
+    count += recorder_.contact_with(node).attempt_count;
+  return count;
 }
 
 std::string Program::advice_if_silent() const {

@@ -66,6 +66,8 @@ class Program {
   const ProgramLog& console_log() const { return console_log_; }
   const ProgramLog& log() const { return log_; }
   const Recorder& recorder() const { return recorder_; }
+  // How often it has connected or sent to nodes.
+  uint64_t contact_count() const;
   // `listener` is called when a process says through Antithesis's SDK that its set-up is complete.
   void on_setup_complete(std::function<void()> listener) { setup_listener_ = std::move(listener); }
   // `listener` returns true if it judges the crash. All others get a remark.

@@ -36,6 +36,7 @@ struct Programs {
   VirtualTime test_begin{};  // when the cluster was ready
   Duration plan_delay{0};    // so long, the plan has waited for the clients
   SdkState sdk = {};
+  std::shared_ptr<os::SharedVolumes> shared_volumes = std::make_shared<os::SharedVolumes>();
   bool reads_half_lines = false;  // which the end of the run has cut short
   std::vector<CoreFile> cores = {};
 

@@ -10,6 +10,8 @@
 namespace tally::sim {
 
 bool ProcessHost::is_up() const {
+  if (service_ && (rests() || service_->hook() || service_->rules().runs_once))
+    return has_finished();
   const Launch& launch = program_.launch();
   // Without these fields, only the clients judge a program that does not end after SIGTERM.
   const bool is_watched = launch.probe || !launch.ready_when.empty();
@@ -18,12 +20,23 @@ bool ProcessHost::is_up() const {
 }
 
 void ProcessHost::check() {
-  if (test_) return;
+  if (test_ || has_finished()) return;
   operator_.set_checking(program_.launch().probe || !is_up() || failed_start_count_ > 0);
   if (operator_.is_checking()) run_soon();
 }
 
+// Returns "" if its trouble is that of any node.
+std::string ProcessHost::service_complaint() const {
+  if (!service_) return {};
+  if (service_->is_waiting()) return "waits for the services in its depends_on";
+  if (const std::optional<Errand>& hook = service_->hook())
+    return "is not up: " + hook->failure_text();
+  if (service_->rules().runs_once && has_node()) return "has not ended" + program_.last_words();
+  return {};
+}
+
 std::string ProcessHost::complaint() const {
+  if (std::string text = service_complaint(); !text.empty()) return text;
   const std::optional<Replacement::Setback>& setback = replacement_.last_setback();
   const std::optional<Errand>& probe = operator_.probe();
   std::string text;
@@ -51,6 +64,9 @@ std::string ProcessHost::complaint() const {
 
 std::string ProcessHost::symptom() const {
   if (preparing_) return preparing_->symptom();
+  if (service_) {
+    if (const std::optional<Errand>& hook = service_->hook()) return hook->symptom();
+  }
   if (is_stuck_in_replacement())
     return replacement_.last_setback() ? replacement_.last_setback()->symptom
                                        : "it is not replaced";
@@ -119,6 +135,10 @@ bool ProcessHost::judge_crash(const Ending& crash) {
     return false;
   }
   if (crash.kind == Ending::Kind::kAbort && has_damaged_disk()) return false;
+  // With `restart`, many services wait for their database in this way.
+  if (crash.kind == Ending::Kind::kAbort && service_ && program_.launch().may_exit &&
+      programs_.test_begin == VirtualTime())
+    return false;
   failures_.on_crash(crash, age_text(), exit_rule());
   return true;
 }
@@ -153,8 +173,14 @@ void ProcessHost::judge_exit() {
     exit_text_ += ", as it may while it is replaced";
     return;
   }
-  if (may_exit) {
-    programs_.findings.remark("a server ends as may_exit allows, and is started again");
+  if (service_ && service_->finish()) {
+    operator_.on_end();
+    return operator_.set_checking(false);
+  }
+  if (may_exit && (!service_ || exit->has_failed() ||
+                   service_->rules().restart == ServiceRules::Restart::kAlways)) {
+    programs_.findings.remark(service_ ? "a service ends, and `restart` starts it again"
+                                       : "a server ends as may_exit allows, and is started again");
     failed_start_count_ =
         exit->has_failed() && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
     return;

@@ -43,7 +43,8 @@ ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t numb
       }) {
   program_.on_setup_complete([this] { become_ready(); });
   program_.on_step([this](const NodeStep& step) {
-    return !test_ && steps_.on_program_step(programs_.now(), step);
+    return !programs_.setup.is_spared(this->number()) &&
+           steps_.on_program_step(programs_.now(), step);
   });
   program_.on_delay([this](const auto&... delay) { delays_.on_delay(delay...); });
   program_.on_busy([this](const BusyOrder& order) { delays_.on_busy(order); });
@@ -52,6 +53,7 @@ ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t numb
     test_ = std::make_unique<TestWatch>(programs, program_);
     return;
   }
+  if (program_.launch().service) service_ = std::make_unique<ServiceLife>(programs, program_);
   program_.on_crash([this](const Ending& crash) { return judge_crash(crash); });
   program_.on_log_file(
       [this](const LogFiles::Line& line) { failures_.on_line(line.text, line.path); });
@@ -64,7 +66,7 @@ void ProcessHost::create_node() {
   if (programs_.narrator != nullptr && !has_been_up_ &&
       given_name != to_string(programs_.who(number())))
     programs_.narrator->write_line(node_name_line(programs_.now(), number(), given_name));
-  if (test_) return run_soon();
+  if (test_ || rests()) return run_soon();
   notes_.clear();
   life_ = {.disk_trouble_count = program_.machine().disk_trouble_count()};
   operator_.on_start();
@@ -108,6 +110,7 @@ void ProcessHost::become_ready() {
 }
 
 int ProcessHost::stop_signal() const {
+  if (service_) return service_->rules().stop_signal;
   const ImagePtr& image = operator_.launch().start.image;
   return image ? image->config.stop_signal : kSigterm;
 }
@@ -137,6 +140,9 @@ void ProcessHost::start_program() {
   if (launch.ready_when.empty()) become_ready();
   notes_ = {{NoteKind::recovered, kNoNode, 0, 0}};
   if (!program_.start(start)) refusal_ = "its program cannot be loaded";
+  if (service_) service_->on_start();
+  // Other services may wait for its health.
+  if (service_ && launch.probe && !service_->has_met(StartCondition::kHealthy)) check();
   run_soon();
 }
 
@@ -147,6 +153,7 @@ void ProcessHost::destroy_node() {
     programs_.findings.remark_once(
         "a server syncs files outside its volumes, which each start loses");
   operator_.on_end();
+  if (service_) service_->on_end();
   preparing_.reset();
   replacement_.drop_command();
   is_shielded_ = false;
@@ -161,6 +168,7 @@ void ProcessHost::run_soon() {
 void ProcessHost::run_node() {
   notes_.clear();
   if (test_) return set_deadline(continue_test());
+  if (service_ && service_->is_waiting()) return set_deadline(continue_waiting());
   if (steps_.waits_at(programs_.now())) return set_deadline(now() + us(1));
   if (operator_.kill_if_due(now())) {
     exit_text_ = "is killed by its operator";
@@ -175,6 +183,7 @@ void ProcessHost::run_node() {
     take_risk(kUnsyncedRestart);
   next = std::min({next, continue_preparing(), continue_watching()});
   next = std::min(next, continue_replacement());
+  if (service_) next = std::min(next, service_->step(now()));
   if (has_process()) set_deadline(std::min(next, continue_operating()));
 }
 
@@ -196,6 +205,14 @@ Time ProcessHost::continue_test() {
   }
   const Time next = program_.run(now());
   return std::min({next, continue_watching(), on_own_clock(test_->check())});
+}
+
+Time ProcessHost::continue_waiting() {
+  const VirtualTime at = service_->starts_at();
+  if (at == VirtualTime::max()) return kNever;
+  if (programs_.now() < at) return now() + (at - programs_.now());
+  start_program();
+  return now();
 }
 
 Time ProcessHost::continue_watching() {
@@ -224,8 +241,13 @@ Time ProcessHost::continue_replacement() {
 Time ProcessHost::continue_operating() {
   Time next = operator_.run_actions(now());
   if (!operator_.is_checking() || !is_up()) return next;
+  if (service_ && operator_.launch().probe) {
+    const Duration pause = life_.started_at + service_->rules().first_probe_after - programs_.now();
+    if (pause > Duration(0)) return std::min(next, now() + pause);
+  }
   const Duration left = failed_start_count_ > 0 ? settling_time_left() : Duration(0);
   next = std::min(next, operator_.run_check(now(), now() + left));
+  if (!operator_.is_checking() && service_) service_->on_healthy();
   if (!operator_.is_checking() && replacement_.stage() == Stage::kJoining) {
     replacement_.end();
     if (!has_damaged_disk()) first_start_after_damage_ = 0;
@@ -302,10 +324,15 @@ bool ProcessHost::begin_fault(const Fault& fault) {
   if (fault.kind() == UPGRADE) return can_upgrade();
   if (fault.kind() == NEW_DISK) return begin_replacement();
   if (is_delay(fault.kind())) return delays_.begin(fault);
-  if (!has_node()) return false;
+  if (!has_node()) return has_finished();  // it then counts as a fault that nobody has felt
   run_soon();
   switch (fault.kind()) {
-    case STOP: ask_to_stop(); return true;
+    case STOP:
+      ask_to_stop();
+      if (service_)
+        kill_at(now() + std::min(service_->rules().stop_time, programs_.setup.recovers_within / 2),
+                "a service does not end within stop_grace_period, and is killed");
+      return true;
     case STALL_THREADS:
       program_.machine().stall_thread(static_cast<uint64_t>(fault.place()));
       return true;

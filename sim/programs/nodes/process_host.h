@@ -14,6 +14,7 @@
 #include "sim/programs/nodes/failure_watch.h"
 #include "sim/programs/nodes/node_delays.h"
 #include "sim/programs/nodes/replacement.h"
+#include "sim/programs/nodes/service_life.h"
 #include "sim/programs/nodes/test_watch.h"
 #include "sim/world/host.h"
 
@@ -79,6 +80,11 @@ class ProcessHost final : public Host {
   // All faults are over.
   void heal();
 
+  // Null unless the node is a service, and no test. After a change, call run_soon().
+  ServiceLife* service() const { return service_.get(); }
+  bool has_finished() const { return service_ && service_->has_finished(); }
+  void run_soon();
+
   const Program& program() const { return program_; }
   // Returns true if both run the same command of the cluster file.
   bool is_like(const ProcessHost& other) const {
@@ -99,11 +105,11 @@ class ProcessHost final : public Host {
   std::string damage(const Fault& fault) override;
   bool has_node() const override { return program_.machine().is_running(); }
   bool has_process() const override {
-    return test_ || preparing_ || has_node() ||
+    return test_ || rests() || preparing_ || has_node() ||
            (replacement_.has_command() && replacement_.stage() != Stage::kLeaving);
   }
   bool is_spared(FaultKind kind) const override {
-    return is_shielded_ || (test_ && !can_hit_test(kind));
+    return is_shielded_ || (programs_.setup.is_spared(number()) && !can_hit_test(kind));
   }
   bool can_wait_at_step() const override { return true; }
   Duration restart_delay() const override { return programs_.setup.election_timeout / 2; }
@@ -134,6 +140,7 @@ class ProcessHost final : public Host {
   void destroy_node() override;
   void run_node() override;
 
+  bool rests() const { return service_ && service_->rests(); }
   void start_program();
   void become_ready();
   int stop_signal() const;
@@ -147,9 +154,9 @@ class ProcessHost final : public Host {
   Time continue_preparing();
   Time continue_watching();
   Time continue_test();
+  Time continue_waiting();
   Time continue_replacement();
   Time continue_operating();
-  void run_soon();
   void read_log(std::string_view line);
 
   // ---- node_health.cpp
@@ -162,6 +169,7 @@ class ProcessHost final : public Host {
   bool is_stuck_in_replacement() const;
   Duration settling_time_left() const;
   void judge_exit();
+  std::string service_complaint() const;
 
   Programs& programs_;
   NodeRecords& records_;
@@ -176,6 +184,7 @@ class ProcessHost final : public Host {
   DiskState disk_state_ = program_.launch().prepare ? DiskState::kBlank : DiskState::kSound;
   std::optional<Errand> preparing_;
   std::unique_ptr<TestWatch> test_;
+  std::unique_ptr<ServiceLife> service_;
   VirtualTime test_begins_at_ = VirtualTime::max();
   FailureWatch failures_{programs_, program_};
   NodeDelays delays_{programs_, program_, records_.delays};

@@ -123,7 +123,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     if (setup_->test) all.push_back(Oracle::kTest);
     if (setup_->server_count() > 0) all.insert(all.end(), {Oracle::kProcess, Oracle::kLiveness});
     if (setup_->has_first_start()) all.push_back(Oracle::kSetup);
-    if (!setup_->clients.empty()) all.push_back(Oracle::kClient);
+    if (!setup_->clients.empty() || has_templates()) all.push_back(Oracle::kClient);
     if (setup_->check) all.push_back(Oracle::kRule);
     return all;
   }
@@ -157,7 +157,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     workload.set_clients(setup_->client_count);
     workload.set_attempt_timeout_ms(setup_->answers_within / ms(1));
     workload.set_operation_timeout_ms(setup_->answers_within / ms(1));
-    workload.set_think_us_max(election_ms() * 500);
+    workload.set_think_us_max(election_ms() * (has_templates() ? 4000 : 500));
     obey_requests(workload);
   }
 
@@ -198,6 +198,11 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     workload.set_think_us_max(election_ms() *
                               drawer.one_of("workload.think_us_max", {100, 200, 400}));
     for (const StrategyRow& row : rows) row.strategy->tune(drawer, params);
+    if (has_templates()) {
+      // Each start is costly, so a few are spread over the whole run.
+      params.set_duration_ms(params.duration_ms() + 4 * election_ms());
+      workload.set_think_us_max(1000 * params.duration_ms() / drawer.one_of("starts", {2, 3, 6}));
+    }
     if (faults.upgrade() > 0)
       params.set_duration_ms(params.duration_ms() + election_ms() * node_count());
     if (has_own_requests() || setup_->model->traits().spans_keys)
@@ -239,8 +244,13 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
 
   std::string error_in(const Subject& /*subject*/, const Params& params) const override {
     if (is_server_level(params)) return "level has no meaning with --cluster";
-    if (setup_->has_free_clients && setup_->clients.empty() && params.workload().clients() > 0)
-      return "workload.clients must be 0, because the cluster file has no clients";
+    if (has_templates() && params.workload().get_percent() > 0)
+      return "workload.get_percent has no meaning for test templates";
+    if (setup_->has_free_clients && setup_->clients.empty() && !has_templates() &&
+        params.workload().clients() > 0)
+      return std::string("workload.clients must be 0, because the ") +
+             (setup_->has_project() ? "project has no test templates or clients"
+                                    : "cluster file has no clients");
     if (params.nodes() == node_count() && params.spares() == 0) return only_for_tally_error(params);
     return fmt::format("nodes must be {}, without spares, because the cluster file says so",
                        node_count());
@@ -284,6 +294,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
 
  private:
   int64_t node_count() const { return std::ssize(setup_->nodes); }
+  bool has_templates() const { return !setup_->templates.empty(); }
   bool has_own_requests() const { return !setup_->model->options().requests.empty(); }
   int64_t election_ms() const { return setup_->election_timeout / ms(1); }
 
@@ -301,7 +312,9 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
   // The weights of these requests also decide how many are reads.
   void obey_requests(Params::Workload& workload) const {
     if (const auto count = setup_->model->options().key_count) workload.set_names(*count);
-    if (has_own_requests() || setup_->model->traits().weighs_reads) workload.set_get_percent(0);
+    if (has_templates()) workload.set_operations_max(16);
+    if (has_own_requests() || has_templates() || setup_->model->traits().weighs_reads)
+      workload.set_get_percent(0);
   }
 
   // A run has at most one. It begins early, and goes on until all nodes are done.

@@ -9,11 +9,20 @@
 namespace tally::sim {
 namespace {
 
-void aim_at_servers(const ParamDrawer& drawer, int64_t test_id, int64_t node_count, Fault& fault) {
-  if (can_hit_test(fault.kind()) || fault.target_size() != 1 || fault.target(0).node() != test_id)
-    return;
+void aim_at_servers(const ParamDrawer& drawer, const ClusterSetup& setup, Fault& fault) {
+  if (fault.target_size() != 1 || !fault.target(0).has_node()) return;
+  const auto aimed = static_cast<size_t>(fault.target(0).node() - 1);
+  const ServiceRules* service = setup.nodes[aimed].service.get();
+  const bool is_gone = service != nullptr && service->runs_once && fault.peer().empty();
+  if (!is_gone && (can_hit_test(fault.kind()) || !setup.is_spared(aimed))) return;
+  std::vector<int64_t> ids;
+  for (size_t step = 1; step < setup.nodes.size(); ++step) {
+    const size_t number = (aimed + step) % setup.nodes.size();
+    if (!setup.is_spared(number)) ids.push_back(static_cast<int64_t>(number + 1));
+  }
+  if (ids.empty()) return;
   fault.mutable_target(0)->set_node(
-      (test_id + drawer.between("server", 0, node_count - 2)) % node_count + 1);
+      ids[static_cast<size_t>(drawer.between("server", 0, std::ssize(ids) - 1))]);
 }
 
 // On a quicker network or disk, the test could end before its first fault.
@@ -84,7 +93,6 @@ void draw_lone_test(const Subject& subject, const ParamDrawer& drawer, Params& p
 
 void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setup,
                  const Params& params, std::vector<Fault>& plan) {
-  if (!setup.test) return;
   for (Fault& fault : plan) {
     const ParamDrawer drawer(draw(seed, static_cast<uint64_t>(fault.id())));
     if (setup.server_count() == 0) {
@@ -92,10 +100,10 @@ void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setu
       if (fault.kind() == BUSY && subject.calm_test)
         fit_to_calls(subject.calm_test->call_count, fault);
     } else {
-      aim_at_servers(drawer, *setup.test + 1, params.nodes(), fault);
+      aim_at_servers(drawer, setup, fault);
     }
   }
-  begin_early(params, plan);
+  if (setup.test || !setup.templates.empty()) begin_early(params, plan);
 }
 
 }  // namespace tally::sim

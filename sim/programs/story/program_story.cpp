@@ -104,6 +104,8 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
 void hide_boot(const std::vector<TraceLine>& lines, VirtualTime ready_at,
                std::vector<Interest>& interests) {
   for (size_t i = 0; i < lines.size() && lines[i].at <= ready_at && !lines[i].is_fault(); ++i) {
+    if (lines[i].who.kind == Who::kPhase) break;  // `ready_at` is later if faults wait for clients
+
     if (interests[i] == Interest::kEffect && !lines[i].has_note(NoteKind::became_leader))
       interests[i] = Interest::kNone;
   }

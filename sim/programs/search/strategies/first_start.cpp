@@ -9,7 +9,8 @@ namespace tally::sim {
 namespace {
 
 bool first_start_fits(const SeedDraw& draw) {
-  return !draw.given.faults().has_first_start() || draw.given.faults().first_start() > 0;
+  if (!draw.given.faults().has_first_start()) return !draw.setup.has_project();
+  return draw.given.faults().first_start() > 0;
 }
 
 void tune_first_start(const SeedDraw& draw, Params& params) {

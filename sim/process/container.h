@@ -1,0 +1,53 @@
+// What a service of a compose project has beyond its image. As in Docker, its root outlasts its
+// programs, and all of these end with the first.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace tally::sim {
+
+struct ContainerMount {
+  enum class Kind : uint8_t {
+    kDisk,    // one of MachineOptions::volumes
+    kShared,  // one tree for all machines, which meets no faults of a disk
+    kTemporary,
+  };
+  Kind kind = Kind::kDisk;
+  std::string volume{};       // for kShared: the name of the tree
+  std::string subpath{};      // for kShared: the part of it that appears
+  std::string real_path{};    // with whose files it begins; they never change
+  bool copies_image = false;  // if it is empty, it gets what the image has at its place
+  bool is_read_only = false;  // for kShared
+};
+
+struct Container {
+  std::string host_name;
+  std::string extra_hosts;                       // lines of /etc/hosts
+  std::map<std::string, ContainerMount> mounts;  // by their paths, without links
+};
+
+namespace os {
+
+struct Inode;
+
+// An inode knows only one of its paths. So the machine that runs puts the shared trees at its own
+// places, and the next one first undoes that.
+struct SharedVolumes {
+  struct Moved {
+    std::shared_ptr<Inode> inode;
+    std::weak_ptr<Inode> parent;
+    std::string name;
+  };
+  void leave();
+
+  std::map<std::string, std::shared_ptr<Inode>> tops;
+  std::vector<Moved> moved;
+  uint64_t inode_count = 0;
+};
+
+}  // namespace os
+}  // namespace tally::sim

@@ -1,0 +1,193 @@
+// Gets the configuration of a project from compose.
+#include "sim/programs/config/compose_project.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <cstdlib>
+#include <filesystem>  // allow(os-header): a project is read before any run
+
+#include "core/text.h"
+#include "core/user_text.h"
+#include "sim/process/real_command.h"
+#include "sim/programs/config/real_files.h"
+#include "sim/replay/program_log.h"
+
+namespace tally::sim {
+namespace {
+
+namespace fs = std::filesystem;
+
+// No variable of the user's shell may reach a run, or a capsule.
+std::vector<std::string> compose_environment(const Project& project, const ComposeRecord& record) {
+  std::map<std::string, std::string> all = {{"PWD", "PWD=" + project.folder}};
+  for (const auto& [name, rest] : {std::pair("HOME", "/.docker"), std::pair("DOCKER_CONFIG", "")}) {
+    // allow(environment): docker only finds its plugins there
+    if (const char* value = std::getenv(name))
+      all["DOCKER_CONFIG"] = fmt::format("DOCKER_CONFIG={}{}", value, rest);
+  }
+  // Host names and tags have the project's name, which is that of its folder unless it is given.
+  if (const std::optional<Datum> old = object_in(record.config()); old && old->find("name"))
+    all["COMPOSE_PROJECT_NAME"] = "COMPOSE_PROJECT_NAME=" + old->find("name")->text;
+  for (const std::string& one : record.environment()) all[one.substr(0, one.find('='))] = one;
+  std::vector<std::string> lines;
+  lines.reserve(all.size());
+  for (const auto& [name, line] : all) lines.push_back(line);
+  return lines;
+}
+
+// Returns nullopt if compose is not installed. Its version 1 prints no JSON.
+std::optional<CommandOutput> ask_compose(const Project& project, const ComposeRecord& record) {
+  using Words = std::vector<std::string>;
+  for (const Words& tool : {Words{"docker-compose"}, Words{"docker", "compose"}}) {
+    const auto run = [&](Words words) {
+      words.insert(words.begin(), tool.begin(), tool.end());
+      return run_real_command(words, compose_environment(project, record));
+    };
+    const CommandOutput config = run(
+        {"-f", project.folder / fs::path(project.path).filename(), "config", "--format", "json"});
+    if (config.has_succeeded) return config;
+    const CommandOutput version = run({"version", "--short"});
+    if (version.has_succeeded && !version.output.starts_with("1.")) return config;
+  }
+  return std::nullopt;
+}
+
+// Without the times and levels of its logger.
+std::set<std::string> messages_of_compose(const std::string& errors) {
+  std::set<std::string> messages;
+  for (std::string_view line : parts_of(errors, '\n')) {
+    constexpr std::string_view kField = " msg=\"";
+    if (line.find(kField) != line.npos && line.ends_with('"')) {
+      line.remove_suffix(1);
+      line.remove_prefix(std::min(line.size(), line.find(kField) + kField.size()));
+    }
+    std::string message(trimmed(line));
+    std::erase(message, '\\');
+    if (!message.empty()) messages.insert(printable(message));
+  }
+  return messages;
+}
+
+Datum config_in(const std::string& text) {
+  std::optional<Datum> config = object_in(text);
+  if (!config || config->find("services") == nullptr)
+    throw ProjectError{
+        "it has no services, or is not what `docker compose config --format json` prints"};
+  return std::move(*config);
+}
+
+Datum saved_config(const std::string& path) {
+  const CleanText text = read_cluster_text(path);
+  if (!text.ok()) throw ProjectError{text.error};
+  return config_in(text.text);
+}
+
+Datum find_config(const Project& project, const ComposeRecord& record,
+                  std::set<std::string>& warnings) {
+  std::error_code ignored;
+  if (!fs::exists(project.path, ignored)) {
+    if (record.has_config()) return config_in(record.config());
+    throw ProjectError{"there is no such compose file"};
+  }
+  const CleanText text = read_cluster_text(project.path);
+  if (!text.ok()) throw ProjectError{text.error};
+  // People can write JSON too, but compose always prints a name.
+  if (const std::optional<Datum> saved = object_in(text.text); saved && saved->find("name")) {
+    if (!record.environment().empty())
+      warnings.insert("--env cannot change the saved output of compose");
+    return config_in(text.text);
+  }
+  const std::optional<CommandOutput> asked = ask_compose(project, record);
+  const std::set<std::string> said = messages_of_compose(asked ? asked->errors : "");
+  if (asked && asked->has_succeeded) {
+    for (const std::string& message : said) warnings.insert("compose says: " + message);
+    for (const char* ending : {".override.yaml", ".override.yml"}) {
+      if (const fs::path other = fs::path(project.path).replace_extension(ending);
+          fs::exists(other, ignored))
+        warnings.insert(printable(other.string()) +
+                        " is not read; to merge files, name both in the `path` of an `include`");
+    }
+    return config_in(asked->output);
+  }
+  const std::string why =
+      asked ? fmt::format("compose, which gets variables only from .env and --env, says: {}",
+                          fmt::join(said, "; "))
+            : "Docker Compose 2 or later is not installed";
+  if (record.has_config()) {
+    warnings.insert("the project is run as it was recorded, because " + why);
+    return config_in(record.config());
+  }
+  if (asked) throw ProjectError{why};
+  const std::string saved = fs::path(project.path).replace_extension(".json");
+  if (saved != project.path && fs::exists(saved, ignored)) {
+    warnings.insert(fmt::format("the project is read from {}, because {}", printable(saved), why));
+    return saved_config(saved);
+  }
+  throw ProjectError{
+      fmt::format("{}. Install Docker's compose plugin, or conda-forge's docker-compose; no daemon "
+                  "is needed. Or save the output of `docker compose config --format json "
+                  "--no-path-resolution` elsewhere, and copy it to {}",
+                  why, saved),
+      true};
+}
+
+// Lets the project move: paths near it become relative, and what only builds need is left out.
+void make_portable(Datum& datum, const fs::path& folder, int depth) {
+  const bool is_map = datum.kind == Datum::Kind::kMap;
+  for (size_t i = is_map ? 1 : 0; i < datum.items.size(); i += is_map ? 2 : 1) {
+    // At the depth 1, the keys are the user's names.
+    const std::string key = is_map && depth != 1 ? datum.items[i - 1].text : "";
+    Datum& value = datum.items[i];
+    if (key == "build" || key == "develop" || key == "env_file" || key == "label_file" ||
+        (key.starts_with("x-") && depth <= 2)) {
+      if (depth <= 2) value.items.clear();
+    }
+    if (key != "environment") make_portable(value, folder, depth + 1);
+    if ((key != "source" && key != "file" && key != "device") || !value.text.starts_with('/'))
+      continue;
+    const std::string top = folder.string().substr(0, folder.string().find('/', 1));
+    if (lies_within(value.text, top)) value.text = fs::path(value.text).lexically_relative(folder);
+  }
+}
+
+}  // namespace
+
+void refuse_service(const Service& service, const std::string& reason) {
+  throw ProjectError{fmt::format("service '{}': {}", service.name, reason)};
+}
+
+std::string Replica::name() const {
+  return service->count == 1 ? service->name : fmt::format("{}-{}", service->name, number);
+}
+
+std::vector<Replica> Project::replicas() const {
+  std::vector<Replica> all;
+  for (const Service& service : services) {
+    for (int64_t number = 1; number <= service.count; ++number) all.push_back({&service, number});
+  }
+  return all;
+}
+
+bool is_compose_file(const std::string& path) {
+  const CleanText file = read_cluster_text(path);
+  const std::string text = "\n" + file.text;
+  if (trimmed(text).starts_with('{') || text.find("\nservices:") != text.npos) return true;
+  const std::string extension = in_small_letters(fs::path(path).extension().string());
+  return extension == ".yaml" || extension == ".yml" || extension == ".json";
+}
+
+Project load_project(const std::string& path, ComposeRecord& record,
+                     std::set<std::string>& warnings) {
+  std::error_code ignored;
+  Project project;
+  project.path = path;
+  project.folder = fs::weakly_canonical(fs::absolute(path, ignored).parent_path(), ignored);
+  Datum config = find_config(project, record, warnings);
+  make_portable(config, project.folder, 0);
+  record.set_config(datum_text(config, Syntax::kJson));
+  read_services(config, project, warnings);
+  return project;
+}
+
+}  // namespace tally::sim

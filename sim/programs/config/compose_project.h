@@ -1,0 +1,102 @@
+// A compose project, as `docker compose config` has resolved it. docs/reference/compose.md says
+// what each key means. Its functions throw ProjectError.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "sim/programs/config/cluster_file.h"
+#include "sim/programs/models/program_data.h"
+
+namespace tally::sim {
+
+struct ProjectError {
+  std::string text;
+  bool is_environment = false;
+};
+
+struct ServiceMount {
+  enum class Kind : uint8_t { kVolume, kBind, kTemporary };
+  Kind kind = Kind::kVolume;
+  std::string source{};  // a real path, the name of a volume, or "" for one of its own
+  std::string subpath{};
+  bool is_read_only = false;
+  bool copies_image = false;
+};
+
+// What the main program and `post_start` have in common.
+struct ServiceCommand {
+  std::optional<std::vector<std::string>> words;
+  std::map<std::string, std::optional<std::string>> environment;  // nullopt removes a variable
+  std::string user;
+  std::string directory;
+};
+
+struct Service {
+  std::string name;
+  std::string image;
+  bool is_built = false;
+  int64_t count = 1;
+  std::optional<std::vector<std::string>> entrypoint;
+  ServiceCommand command;
+  std::vector<ServiceCommand> post_start;
+  std::vector<std::string> groups;
+  std::string stop_signal;
+  std::optional<int64_t> memory_bytes;
+  HealthCheck health;
+  ServiceRules rules;  // as far as they need neither the image nor the numbers of nodes
+  std::map<std::string, StartCondition> needs;
+  std::map<std::string, ServiceMount> mounts;  // by their paths
+  std::map<std::string, std::string> files;
+  std::string host_name;
+  std::string full_name;  // with its domain, if it has one
+  std::set<std::string> aliases;
+  std::map<std::string, std::string> links;  // the service for each alias
+  std::string extra_hosts;
+  std::optional<uint32_t> address;
+  std::set<std::string> ports;
+};
+
+struct Replica {
+  const Service* service;
+  int64_t number;  // from 1
+
+  std::string name() const;
+};
+
+struct Project {
+  // In the order of their nodes.
+  std::vector<Replica> replicas() const;
+
+  std::string path;    // of its file, as the user has named it
+  std::string folder;  // a whole path
+  std::string name;
+  std::vector<Service> services;
+  std::optional<uint32_t> subnet;
+};
+
+// Tells by its name or its first character whether a file is no cluster file.
+bool is_compose_file(const std::string& path);
+// Asks compose, or else takes its saved output or that of `record`. Leaves the result there too.
+Project load_project(const std::string& path, ComposeRecord& record,
+                     std::set<std::string>& warnings);
+// ---- service_keys.cpp
+void read_services(const Datum& config, Project& project, std::set<std::string>& warnings);
+
+// ---- These fill in `setup`, whose last nodes are the replicas.
+
+// service_network.cpp. REQUIRES: all nodes have names.
+void set_up_network(const Project& project, ClusterSetup& setup);
+// service_machines.cpp. REQUIRES: all other nodes have been added.
+void add_services(const Project& project, ClusterSetup& setup);
+// service_volumes.cpp
+void add_mounts(const Project& project, const Replica& replica, Launch& launch,
+                ClusterSetup& setup);
+
+[[noreturn]] void refuse_service(const Service& service, const std::string& reason);
+
+}  // namespace tally::sim

@@ -1,0 +1,87 @@
+#include "sim/programs/nodes/service_life.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "sim/world/fault_runner.h"
+
+namespace tally::sim {
+
+bool ServiceLife::has_met(StartCondition condition) const {
+  if (condition == StartCondition::kCompleted) return has_finished();
+  return condition == StartCondition::kHealthy ? has_been_healthy_ : has_started_ || has_finished();
+}
+
+bool ServiceLife::release() {
+  if (starts_at_ != VirtualTime::max()) return false;
+  starts_at_ = programs_.now() + kStartTime;
+  return true;
+}
+
+void ServiceLife::on_start() {
+  state_ = State::kRunning;
+  if (!rules_.has_input) program_.machine().close_input();
+  begin_hook(0);
+}
+
+void ServiceLife::begin_hook(size_t position) {
+  hook_.reset();
+  hook_position_ = position;
+  if (position == rules_.post_start.size()) {
+    has_started_ = true;
+    return;
+  }
+  hook_.emplace(programs_, program_, rules_.post_start[position],
+                Errand::Rules{"post_start", programs_.setup.set_up_attempt_max()});
+}
+
+bool ServiceLife::finish() {
+  const std::optional<ProgramExit> exit = program_.machine().exit();
+  if (!exit || exit->has_failed() || rules_.restart == ServiceRules::Restart::kAlways) return false;
+  // It would never be healthy again.
+  if (has_been_healthy_ && programs_.faults.has_begun()) return false;
+  state_ = State::kFinished;
+  programs_.say(program_.number(), "exits with the code 0, and is finished");
+  if (!rules_.runs_once && (program_.launch().probe || !rules_.ports.empty())) {
+    programs_.findings.remark(programs_.setup.host_name(program_.number()) +
+                              " has a health check or ports, but exits with 0 and is finished");
+  }
+  on_end();
+  return true;
+}
+
+void ServiceLife::on_end() {
+  hook_.reset();
+  kill_commands();
+}
+
+void ServiceLife::begin_command(const TemplateCommand& command, Duration limit, OnEnd on_end) {
+  programs_.say(program_.number(), "starts " + command.name);
+  commands_.emplace_back(
+      std::piecewise_construct, std::tuple(std::move(on_end)),
+      std::forward_as_tuple(programs_, program_, command.start,
+                            Errand::Rules{command.name, limit, /*is_repeated=*/false}));
+}
+
+void ServiceLife::kill_commands() {
+  for (const auto& [on_end, command] : std::exchange(commands_, {})) on_end(command);
+}
+
+Time ServiceLife::step(Time now) {
+  Time next = hook_ ? hook_->step(now) : kNever;
+  if (hook_ && hook_->has_succeeded()) {
+    begin_hook(hook_position_ + 1);
+    next = now;
+  }
+  for (auto& [on_end, command] : commands_) {
+    next = std::min(next, command.step(now));
+    if (!command.is_over()) continue;
+    on_end(command);
+    next = now;  // what it has left behind is gone
+  }
+  commands_.remove_if([](const auto& one) { return one.second.is_over(); });
+  return next;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,217 @@
+#!/usr/bin/env python3
+"""Tests the keys of compose projects."""
+
+import json
+import os
+import shutil
+import subprocess
+import unittest
+
+from images import folder
+from projects import REDIS, ProjectTest, after, mount, once, staying
+from simulated import BIN
+from toys import fault
+
+TELL = {"bin/tell": '#!/bin/sh\necho "$@"\n'}
+DONE = "completed_successfully"
+
+
+def hit(kind, node=1):
+    return fault(kind, 9, node)
+
+
+class ProgramTest(ProjectTest):
+    def test_keys_override_the_image(self):
+        self.images(TELL, Entrypoint=["tell", "a"], Cmd=["b"], Env=["GONE=1", "KEPT=2"])
+        for keys, line in [({}, "a b"), ({"command": ["{id} $$5"]}, "a {id} $5"),
+                           ({"command": []}, "a"), ({"entrypoint": ["tell", "c"]}, "c"),
+                           ({"image": "docker.io/library/app:latest"}, "a b"),
+                           (once("echo $GONE$KEPT$NEW $PWD $HOME $(id -G)", entrypoint=[],
+                                 environment={"GONE": None, "NEW": "3"}, user="store",
+                                 group_add=["9"], working_dir="/new"),
+                            "23 /new /var/store 71 50 9")]:
+            self.project(one=keys)
+            self.assertEqual(self.said(), [line])
+        self.assertIn("only crashes and health", self.text)
+
+    def test_what_cannot_run_is_refused_with_its_service(self):
+        for keys, words in [({"privileged": True}, "`privileged`"), ({"novel": 1}, "`novel`"),
+                            ({"network_mode": "host"}, "`network_mode`"),
+                            ({"cap_add": ["NET_ADMIN"]}, "NET_ADMIN"),
+                            ({"volumes": [mount("./docker.sock", "/s")]}, "docker.sock"),
+                            ({"command": "a b"}, "cannot be"), ({"user": "who"}, "'who'"),
+                            ({"volumes": [mount("", "v:/a")]}, "no path"),
+                            ({"command": ["absent"]}, "cannot run absent"),
+                            ({"depends_on": after(other="healthy")}, "no `healthcheck`")]:
+            self.project(web=staying() | keys, other=staying())
+            self.assertRegex(self.error(), "web.*" + words)
+        self.project(web=staying(image="db:7"), other=staying())
+        self.assertRegex(self.error(), "lacks db:7.*docker save -o .*images.tar app:latest db:7")
+
+    def test_a_cluster_has_up_to_32_nodes(self):
+        self.project(web=once("read", stdin_open=True, deploy={"replicas": 32}))
+        self.sweep("1..4")
+        self.project(web=staying(deploy={"replicas": 33}))
+        self.assertIn("1 to 32 nodes", self.error())
+        self.nodes('run: "sleep 99"', hit("KILL", 32), count=32)
+        self.assertIn("kill n32", self.trace())
+
+    def test_a_model_checks_the_service_that_has_its_port(self):
+        self.project('model: "kv"', app=staying(), store=REDIS | {"expose": ["6379"]})
+        self.said()
+        self.said(hit("KILL", 2).replace("at_ms: 9", "at_ms: 1900"), codes=(1,))
+        self.assertIn("lost write", self.text)
+
+
+class LifeTest(ProjectTest):
+    def test_first_starts_wait_and_restarts_do_not(self):
+        self.images(Healthcheck={"Test": ["CMD-SHELL", "[ -e /up ]"]})
+        off = {"healthcheck": {"disable": True}}
+        self.project(a=staying("echo a", depends_on=after(b=DONE), **off),
+                     b=once("sleep 40; echo b", depends_on=after(c="healthy"), **off),
+                     c=staying("sleep 50; echo c; :>/up"),
+                     d=once("echo d", depends_on=after(c="started"), **off))
+        self.assertEqual(self.said(hit("KILL") + hit("KILL", 4)), list("dcbaa"))
+
+    def test_the_unhealthy_service_is_blamed(self):
+        self.project("starts_within_ms: 9", a=staying(depends_on=after(db="healthy")),
+                     db=staying(healthcheck={"test": ["CMD-SHELL", "echo sick; false"]}))
+        self.assertRegex(self.error(), r"health check: sick.* db \(n2\)")
+
+    def test_restart_decides_what_an_exit_means(self):
+        script = "echo up; [ -e /was ] && exec sleep 999; :>/was; sleep 999 & exit "
+        for restart, code, count in [("no", 0, 1), ("on-failure", 0, 1), ("on-failure:3", 1, 2),
+                                     ("unless-stopped", 0, 2)]:
+            self.project(web=once(script + str(code), restart=restart))
+            self.assertEqual(self.said(), ["up"] * count)
+        self.project(web=once(script + "3"))
+        self.assertIn("web (n1) exits with the code 3", self.error(1))
+
+    def test_a_healthy_service_must_come_back(self):
+        for restart in "no", "on-failure":
+            self.project(web=staying("[ -e /pid ] && exit; :>/pid", restart=restart,
+                                     healthcheck={"test": ["CMD", "ls"]}))
+            self.said(hit("KILL"), codes=(1,))
+            self.assertIn("does not start again", self.text)
+
+    def test_any_jsonl_file_has_assertions(self):
+        line = json.dumps({"antithesis_assert": {"assert_type": "unreachable", "id": "no"}})
+        self.project(web=staying(f"echo '{line}' >$ANTITHESIS_OUTPUT_DIR/own.jsonl"))
+        self.assertIn("unreachable 'no' is reached", self.error(1))
+
+    def test_a_service_that_ignores_its_stop_signal_is_killed(self):
+        self.project(web=once("echo up; trap 'echo no' USR1; while :; do sleep 0.2; done",
+                              stop_signal="SIGUSR1", stop_grace_period="1s",
+                              post_start=[once("sleep 0.1; id -u", user="store")]))
+        start = ["up", "post_start: 70"]
+        self.assertEqual(self.said(hit("STOP")), [*start, "no", *start])
+
+    def test_faults_wait_for_a_service_that_sleeps_at_first(self):
+        self.project("survives: KILL", a=REDIS, b=staying("sleep 20; :<>/dev/tcp/a/6379"))
+        self.said(hit("KILL").replace("at_ms: 9", "at_ms: 900"), "--set", "boot_seed=1")
+        self.assertRegex(self.text, r" 20\d\d\d\.\d+ ms  fault +fault 1: kill")
+
+
+class NetworkTest(ProjectTest):
+    def test_all_names_lead_to_their_service(self):
+        names = "db box host alias db.net linked shop-db-1 client0 web-2 extra"
+        self.project(
+            client0=once(f"for n in {names}; do getent ahostsv4 $n | (read a b; echo $a); done",
+                         links=["db:linked"], extra_hosts=["extra=127.0.0.9"]),
+            db=once("sleep 1; echo $HOSTNAME", container_name="box", hostname="host",
+                    networks={"net": {"aliases": ["alias"]}}), web=staying(scale=2))
+        self.assertEqual(self.said(),
+                         ["127.1.0.2"] * 7 + ["127.1.0.1", "127.1.0.4", "127.0.0.9", "host"])
+
+    def check_addresses(self, net, *prefix):
+        self.project(a=REDIS | {"networks": {"n": {"ipv4_address": f"{net}.2"}}},
+                     b=once(f"sleep 1; exec <>/dev/tcp/{net}.2/6379; echo client info >&0; cat"))
+        done = subprocess.run([*prefix, BIN / "tallysim", "run", "--cluster", "compose.json",
+                               "--scenario", "no-faults", "--trace", "text"], cwd=self.folder,
+                              capture_output=True, text=True, check=True)
+        self.assertRegex(done.stdout, rf"addr={net}.3:\d+ laddr={net}.2:6379")
+
+    def test_fixed_addresses(self):
+        self.check_addresses("127.7.1")
+
+    def test_private_addresses_need_no_real_network(self):
+        if subprocess.run(["unshare", "-rn", "true"], check=False).returncode:
+            self.skipTest("it needs a network namespace")
+        self.check_addresses("10.0.1", "unshare", "-rn")
+
+
+class VolumeTest(ProjectTest):
+    def test_what_a_kill_and_a_power_loss_leave(self):
+        self.write("real/f", "r")
+        script = 'for d in "" /v /b /t; do printf x >>$d/f; all+=$(<$d/f),; done; echo $all'
+        self.project("also_survives: CRASH", web=staying(
+            script, tmpfs=["/t"], volumes=[mount("v", "/v"), mount("./real", "/b")]))
+        self.assertEqual(self.said(hit("KILL")), ["x,x,rx,x,", "xx,xx,rxx,x,"])
+        self.assertEqual(self.said(hit("CRASH loses: EVERYTHING"))[1], "xx,x,rx,x,")
+        self.assertEqual((self.folder / "real/f").read_text(), "r")
+
+    def test_services_share_files_at_their_own_paths(self):
+        self.write("real/sub/f", "r")
+        self.images({"v": folder(), "v/seed": "s"})
+        self.project(
+            a=once("printf a >>/b/sub/f; echo own >/b/sub/own/f; mv /v/seed /v/f; sleep 2;"
+                   "cd -P /b/sub; pwd -P",
+                   volumes=[mount("v", "/v"), mount("./real", "/b"), mount("", "/b/sub/own")]),
+            b=once("sleep 1; cd -P /x; echo $(pwd -P; cat f ../y/f /c; ls own); ! :>f",
+                   volumes=[mount("v", "/y"), mount("./real/sub", "/x", read_only=True)],
+                   configs=[{"source": "c"}]),
+            top={"configs": {"c": {"content": "c"}}})
+        lines = self.said()
+        self.assertEqual(lines[0], "/x rasc")
+        self.assertIn("Read-only file system", lines[1])
+        self.assertIn("/b/sub", lines)
+        self.assertEqual([one.read_text() for one in (self.folder / "real/sub").iterdir()], ["r"])
+
+    def test_a_lock_is_common_and_ends_with_its_service(self):
+        shared = {"volumes": [mount("v", "/v")]}
+        self.project(a=staying("[ -e /v/l ] || flock /v/l sh -c 'sleep 2; echo a; sleep 99'",
+                               **shared),
+                     b=once("sleep 1; flock /v/l sh -c 'echo b'", **shared))
+        self.assertEqual(self.said(), ["a"])
+        self.assertEqual(self.said(hit("KILL")), ["a", "b"])
+        self.assertIn("v is shared, so it meets no faults of the disk", self.text)
+
+    def test_seeds_that_share_a_boot_do_not_share_a_volume(self):
+        self.project(a=once("while sleep 0.5; do echo >>/v/f; cat /v/f; done", scale=2,
+                            volumes=[mount("v", "/v")]), fields="recovers_within_ms: 2000")
+        self.check_sharing("cluster.txtpb", range(1, 4))
+
+
+class LoadingTest(ProjectTest):
+    NO_COMPOSE = {"PATH": "/nowhere"}
+
+    def test_without_compose_its_saved_output_is_needed(self):
+        self.write("compose.yaml", "services: {}")
+        run = "run", "--cluster", "compose.yaml", "--scenario", "no-faults"
+        env = os.environ | self.NO_COMPOSE
+        self.assertIn("Install Docker's compose plugin", self.sim(*run, env=env, codes=(3,)))
+        self.project(web=staying())
+        self.assertIn("read from compose.json", self.sim(*run, env=env))
+
+    @unittest.skipUnless(shutil.which("docker-compose"), "it is not installed")
+    def test_a_capsule_moves_and_has_no_variable_of_the_shell(self):
+        self.write("a/.env", "A=one\n")
+        self.write("a/app/run", "[ -e /was ] && echo error: $* && exit 1; :>/was; sleep 999")
+        service = {"image": "app", "command": "sh /all/app/run $A $B $C", "volumes": [".:/all"]}
+        self.write("a/compose.yaml", "services: " + json.dumps({"web": service}))
+        self.images()
+        shutil.move(self.folder / "images.tar", self.folder / "a")
+        text = self.sim("sweep", "--cluster", "a/compose.yaml", "--env", "B", "--seeds", "1..20",
+                        "--stop-at-first", "--out", "a/found", codes=(1,),
+                        env=os.environ | {"A": "secret", "B": "two", "C": "secret"})
+        self.assertIn("error: one two", text)
+        shutil.move(self.folder / "a", self.folder / "b")
+        capsule = next(self.folder.glob("b/found/*.capsule"))
+        self.assertNotIn("secret", capsule.read_text())
+        for env in {}, self.NO_COMPOSE:
+            self.assertNotIn("changed",
+                             self.sim("replay", capsule, env=os.environ | env, codes=(1,)))
+
+
+if __name__ == "__main__":
+    unittest.main()

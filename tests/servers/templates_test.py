@@ -1,0 +1,97 @@
+#!/usr/bin/env python3
+"""Tests the commands of test templates for Antithesis."""
+
+import re
+import unittest
+
+from images import save_tagged
+from projects import BASE, COMPLETE, REDIS, ProjectTest, mount, staying
+
+KINDS = ("first_a", "first_b", "singleton_driver_a", "parallel_driver_a", "serial_driver_a",
+         "anytime_a", "eventually_a", "finally_a")
+ASK = "ask() { { echo $* >&0; read -t 1 answer; } <>/dev/tcp/store/6379; }; trap '' PIPE\n"
+
+
+class TemplateTest(ProjectTest):
+    def harness(self, commands, fields="", **store):
+        files = {f"opt/antithesis/test/v1/{name}": f"#!/bin/bash\n{ASK}{script}\n"
+                 for name, script in commands.items()}
+        save_tagged(self.folder / "images.tar", {"app": (BASE, {}), "driver": (BASE | files, {})})
+        self.project(fields, driver=staying(f"sleep 40; {COMPLETE}", image="driver"),
+                     store=REDIS | store)
+
+    def seed(self, seed, code=0):
+        return self.sim("run", seed, "--cluster", "cluster.txtpb", "--trace", "text", codes=(code,))
+
+    def check_order(self, trace):
+        """Returns which commands have started, each with those that ran at the time."""
+        running, starts, has_killed = [], [], False
+        for line in re.finditer(r"n1 +(starts )?main/(\w+)( succeeds| is killed)?\n", trace):
+            name, before = line[2], trace[:line.start()]
+            self.assertIn("set-up is complete", before)
+            if name.startswith("first"):
+                self.assertNotIn(" fault 1", before)
+            if not line[1]:
+                running.remove(name)
+                has_killed |= "killed" in line[3]
+                continue
+            is_last = name in ("eventually_a", "finally_a")
+            self.assertEqual(name.startswith("first"), not starts)
+            self.assertEqual(is_last, "liveness phase begins" in before)
+            self.assertFalse(name == "finally_a" and has_killed)
+            beside = ({"anytime_a", name} if "parallel" in name else {"anytime_a"}
+                      if "driver" in name else set(KINDS[2:6]) if "anytime" in name else set())
+            self.assertLessEqual(set(running), beside, name)
+            starts.append((name, set(running)))
+            running.append(name)
+        drivers = [name for name, _ in starts if "driver" in name]
+        self.assertTrue("singleton_driver_a" not in drivers or len(drivers) == 1)
+        self.assertEqual([name for name, _ in starts if name in KINDS[6:]], [starts[-1][0]])
+        return starts
+
+    def test_each_kind_keeps_its_rules(self):
+        self.harness({f"main/{name}": "ask ping; sleep 1" for name in (*KINDS, "helper_a")})
+        starts = [one for seed in range(1, 13) for one in self.check_order(self.seed(seed))]
+        self.assertEqual({name for name, _ in starts}, set(KINDS))
+        self.assertTrue(any(name in beside for name, beside in starts))
+        summary = self.check_sharing("cluster.txtpb", range(1, 5))["work"]["commands"]
+        self.assertEqual(summary["main/finally_a"], {"succeeded": 2, "failed": 0, "interrupted": 0})
+
+    def test_a_seed_has_one_template_of_all_services(self):
+        self.write("more/finally_b", "#!/bin/sh\n").chmod(0o755)
+        self.write("more/finally_c", "")
+        self.harness({f"{name}/serial_driver_a": "ask ping; sleep 1" for name in ("one", "two")},
+                     volumes=[mount("./more", "/opt/antithesis/test/v1/two")])
+        self.assertEqual([set(re.findall(r"(n\d) +starts (\w+)/", self.seed(n))) for n in (1, 2)],
+                         [{("n1", "two"), ("n2", "two")}, {("n1", "one")}])
+        self.assertRegex(
+            self.sim("sweep", "--cluster", "compose.json", "--seeds", "1..2"),
+            r"(?s)two/finally_b +1 +0 +0.*two/finally_c is left out, because it is not executable")
+
+    def test_a_failure_is_found_after_a_slow_start_shrunk_and_told(self):
+        self.harness({
+            "main/parallel_driver_add": "[ -e /warm ] || sleep 15; :>/warm\n"
+                                        "ask incr n && echo ${answer//[!0-9]} >>/acks; :",
+            "main/eventually_count": "sleep 2; [ -e /acks ] || exit 0; mapfile all </acks\n"
+                                     "until ask incrby n 0; do sleep 1; done\n"
+                                     "((${answer//[!0-9]} >= ${#all[@]})) || ! echo error: lost"},
+                     "survives: KILL")
+        story = self.shrunken_loss("cluster.txtpb", "1..3", "1m", "eventually_count: error lost")
+        self.assertEqual((story.count("fault {"), story.count("request:")), (1, 1))
+        self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
+                         r"(?s)driver +starts main/parallel_driver_add.*kill store")
+
+    def test_commands_that_never_end_do_not_pass(self):
+        self.harness({"main/serial_driver_a": "ask ping; sleep 9999", "main/finally_a": ":"})
+        self.assertIn("main/finally_a cannot run", self.seed(1, 4))
+        self.harness({"main/serial_driver_a": "ask ping; sleep 9999", "main/finally_a": ":",
+                      "main/eventually_a": ":"})
+        self.assertIn("'main/finally_a' never runs", self.sweep("1..2", code=4))
+        self.harness({"main/serial_driver_a": "ask ping", "main/eventually_a": "sleep 9999"},
+                     "recovers_within_ms: 2000")
+        self.assertIn("main/eventually_a: has not ended", self.seed(1, 1))
+        self.said('operation { client: 0 at_us: 1 request: "driver main/other" }', codes=(2,))
+
+
+if __name__ == "__main__":
+    unittest.main()
