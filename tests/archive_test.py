@@ -72,7 +72,7 @@ class Archive(unittest.TestCase):
     def test_it_has_the_licence_of_glibc(self) -> None:
         self.assertLessEqual({"libc6", "LGPL-2.1"}, set(os.listdir(self.unpacked / "lib/licences")))
 
-    def run_workflow(self, files: pathlib.Path) -> tuple[bool, pathlib.Path]:
+    def run_workflow(self, files: pathlib.Path, seeds: str = "4") -> tuple[bool, pathlib.Path]:
         """Does what a runner does, in a repository with these files. Returns whether the job has
         passed, and the runner's folder."""
         runner = self.home / files.name
@@ -83,7 +83,7 @@ class Archive(unittest.TestCase):
         if user:
             output_of("chown", "-hR", user, runner)
         variables = dict(re.findall(r"^      ([A-Z_]+): (.*)$", WORKFLOW, re.M)) | {
-            "TALLYSIM_URL": self.archive.as_uri(), "SEEDS": "4", "GITHUB_SHA": "0123abcd" * 5,
+            "TALLYSIM_URL": self.archive.as_uri(), "SEEDS": seeds, "GITHUB_SHA": "0123abcd" * 5,
             "RUNNER_TEMP": str(runner), "GITHUB_PATH": str(runner / "path"),
             "HOME": str(runner), "GITHUB_STEP_SUMMARY": str(runner / "summary")}
         has_passed = True
@@ -104,7 +104,8 @@ class Archive(unittest.TestCase):
         self.assertIn("4 seeds: 4 ok", (runner / "repository/found/junit.xml").read_text("utf-8"))
 
     def test_the_workflow_fails_with_a_story_if_the_server_loses_data(self) -> None:
-        has_passed, runner = self.run_workflow(TOP / "tests/servers/forgetful")
+        # About one seed in seven shows the loss.
+        has_passed, runner = self.run_workflow(TOP / "tests/servers/forgetful", seeds="64")
         self.assertFalse(has_passed)
         kept, image = re.findall(r"^ +path: (.*)$", WORKFLOW, re.M)
         self.assertTrue((runner / "repository" / image).exists())

@@ -26,7 +26,7 @@ case ${1:-} in
     cd forgetful
     tallysim sweep --seeds 1..20 --json >/tmp/own.json
     expect "\"digest\":\"$2\"" /tmp/own.json
-    tallysim sweep --cluster cluster.txtpb --seeds 1..8 --out found --shrink 30s \
+    tallysim sweep --cluster cluster.txtpb --seeds 1..64 --out found --shrink 30s \
       --junit found/junit.xml >/tmp/log || (($? == 1))
     expect 'failures="1" errors="0"' found/junit.xml
     expect "to repeat the shrunk run" found/junit.xml

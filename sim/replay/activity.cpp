@@ -57,7 +57,8 @@ std::string activity_text(const std::vector<NodeActivity>& nodes) {
     rows.push_back({fmt::format("n{}", i + 1), with_commas(node.answers()),
                     with_commas(node.answer_bytes()), with_commas(node.syncs()),
                     with_commas(node.synced_bytes())});
-    if (nodes.size() == 1) break;
+    constexpr size_t kColumnCountMax = 9;
+    if (nodes.size() == 1 || nodes.size() > kColumnCountMax) continue;
     rows.front().push_back(fmt::format("{}to n{}", nodes.size() > 3 ? "" : "bytes ", i + 1));
     for (size_t to = 0; to < nodes.size(); ++to) {
       rows.back().push_back(to == i ? "-" : with_commas(node.sent_bytes(static_cast<int>(to))));

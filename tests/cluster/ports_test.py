@@ -156,8 +156,13 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
                 expect(client.ask("INCR a") == b":1\r\n", "the first increment")
                 for disk in cluster.disks.values():
                     disk.fill()
-                wait_for(lambda: b"disks are full" in
-                         pipeline(client, ["INCR " + "x" * 250] * 300)[-1], "full disks", 120)
+
+                # The pause lets the leader learn of full followers. An entry that only it has
+                # stored would keep its next term from answering reads (docs/internals/storage.md).
+                def is_refused():
+                    time.sleep(0.3)
+                    return b"disks are full" in pipeline(client, ["INCR " + "x" * 250] * 50)[-1]
+                wait_for(is_refused, "full disks", 120)
             with Client(cluster.redis_ports[cluster.wait_leader()]) as client:
                 wait_for(lambda: client.ask("GET a") == b"$1\r\n1\r\n", "a read at the leader")
             for node in cluster.status():

@@ -144,8 +144,10 @@ def test_commands_and_flags_are_kept():
 
 
 def without_log_words(keys):
-    """What a server prints is its own data, and no key that Tally has promised."""
-    return {command: [re.sub(r"(?<=^\.work\.steps\.print) [^.]*", "", key) for key in some]
+    """What a server prints is its own data, and no key that Tally has promised. Which
+    step meets which fault is up to the seeds."""
+    name = r"(?<=^\.work\.steps\.print) [^.]*|(?<=^\.work\.steps\.).*(?=\.faults\.)"
+    return {command: [re.sub(name, "", key) for key in some]
             for command, some in keys.items()}
 
 

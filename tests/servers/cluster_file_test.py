@@ -44,7 +44,7 @@ class ClusterFileTest(ClusterTest):
             (IDLE + KV + "clients { count: 0 }", ":3:11: count is 0"),
             (IDLE + KV + "clients { free: true }", "need a command"),
             (IDLE + KV + 'clients { run: "no-such-client" }', ":3:11: the program"),
-            (IDLE * 10 + KV, ":10:9: a cluster has at most 9"),
+            (IDLE * 33 + KV, ":33:9: a cluster has at most 32"),
             ('nodes { run: "true" }', ":1:1: these nodes need a `count`"),
             (node('rum: "true"'), "rum"),
             (node('run: " "'), ":2:1: the command in `run` is empty"),

@@ -21,6 +21,18 @@ void aim_at_role(Role role, Fault& fault) {
   fault.add_target()->set_role(role);
 }
 
+// Without `leads_when`, the first node is taken for the leader, and the second for its successor.
+void aim_at_numbers(int64_t replaced_ms, PlanDraft& plan) {
+  for (Fault& fault : plan.faults) {
+    const int64_t leader = fault.trigger().at_ms() > replaced_ms ? 2 : 1;
+    for (Target& target : *fault.mutable_target()) {
+      const int64_t node = target.role() == LEADER ? leader : leader + 1 + target.pick();
+      target.Clear();
+      target.set_node(node);
+    }
+  }
+}
+
 void plan_fail_over(PlanDraft& plan) {
   const SeedDraw& draw = plan.draw;
   const int64_t timeout_ms = draw.timeout_ms;
@@ -31,8 +43,7 @@ void plan_fail_over(PlanDraft& plan) {
   const int64_t back_ms = gone_ms + 7 * timeout_ms / 2;
   if (kills) {
     Fault& followers = plan.add(KILL, alone_ms, gone_ms + 1 - alone_ms);
-    for (int64_t pick = draw.knows_leader() ? 0 : 1;
-         followers.target_size() + 1 < plan.params.nodes(); ++pick) {
+    for (int64_t pick = 0; followers.target_size() + 1 < plan.params.nodes(); ++pick) {
       Target& target = *followers.add_target();
       target.set_role(RANDOM_FOLLOWER);
       target.set_pick(pick);
@@ -55,6 +66,7 @@ void plan_fail_over(PlanDraft& plan) {
   if (draw.chance("another", 75))
     aim_at_role(draw.chance("successor", 60) ? LEADER : RANDOM_FOLLOWER,
                 plan.add(absence, back_ms - 1, 3 * timeout_ms));
+  if (!draw.knows_leader()) aim_at_numbers(gone_ms, plan);
 }
 
 }  // namespace
