@@ -78,7 +78,9 @@ class StrategiesTest(ToyTest):
 
     def test_the_power_fails_at_a_rare_early_answer(self):
         self.store(save=f'value.endswith("7") or {SYNC}', top="survives: CRASH_ALL")
-        self.assertLessEqual(self.find("early answer").count("kind:"), 1)
+        small = self.find("early answer")
+        self.assertLessEqual(small.count("kind:"), 1)
+        self.assertNotIn('"risk ', small)
         self.store(top="survives: [CRASH_ALL, KILL]")
         self.sweep("1..10")
 

@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "sim/plan/plan.h"
-#include "sim/plan/risks.h"
 #include "sim/programs/search/shrink_busy.h"
 #include "sim/programs/search/shrink_delays.h"
+#include "sim/programs/search/shrink_risks.h"
 #include "sim/programs/search/shrink_suspects.h"
 #include "sim/replay/shrink_cuts.h"
 #include "sim/replay/shrink_times.h"
@@ -165,6 +165,7 @@ class ProgramSteps {
     reduce_to_minimum();
     tidy_up();
     change_boot();
+    time_risks(shrinker_);
     reduce_to_minimum();
   }
 
@@ -215,32 +216,11 @@ class ProgramSteps {
     };
     const Change cut = both(both(listed, begun), ending_at(end_ms));
     try_first(Changes{both(timed, cut), cut, both(listed, begun), listed, begun});
-    pin_risks();
+    pin_risks(shrinker_);
     share_boot();
     try_each(
         Changes{[](RunSpec& spec) { spec.params.mutable_workload()->set_value_bytes_max(0); },
                 [](RunSpec& spec) { spec.params.mutable_workload()->set_slow_request_us(0); }});
-  }
-
-  // A fault then waits for the risk that it has met, whichever earlier ones are removed.
-  void pin_risks() {
-    const RunRecord record = best_result_.record;
-    const auto pinned = [&](int64_t margin_ms) -> Change {
-      return [&record, margin_ms](RunSpec& spec) {
-        for (size_t i = 0; const int64_t begun_ns : record.begun_ns()) {
-          Fault& fault = spec.plan[i++];
-          if (!waits_for_risk(fault) || begun_ns < 0) continue;
-          Trigger& trigger = *fault.mutable_trigger();
-          trigger.set_from_ms(
-              std::max<int64_t>(0, begun_ns / kMillion - trigger.after_ms() - margin_ms));
-          if (!trigger.first_start()) trigger.clear_deadline_ms();
-          StepSeen& step = *trigger.mutable_when()->mutable_step();
-          step.clear_count();
-          if (step.name() == kRareEarlyAnswer) step.set_name(std::string(kEarlyAnswer));
-        }
-      };
-    };
-    try_first(Changes{pinned(timeout_ms() / 50), pinned(0)});
   }
 
   // A scenario may have no boot that its variations could share.
