@@ -181,6 +181,7 @@ class FullTest(ClusterTest):
     @unittest.skipUnless(shutil.which("consul"), "consul comes from conda-forge")
     def test_a_sweep_of_consul_goes_on_past_its_empty_node_id(self):
         text = (EXAMPLES / "consul/cluster.txtpb").read_text() + 'known: "Failed to setup node ID"'
+        text += ' known: "it does not end after SIGTERM"'  # see docs/bugs/reports.md
         summary = self.results("sweep", "--cluster", self.write("known.txtpb", text),
                                "--seeds", "1..50", "--set", "disk.written_back=false")[-1]
         self.assertGreater(summary["known"]["Failed to setup node ID"], 0)

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 import psycopg2
-import redis
+import redis  # type: ignore[import]
 
 Result = TypeVar("Result")
 
