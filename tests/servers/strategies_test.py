@@ -128,7 +128,7 @@ class StrategiesTest(ToyTest):
             for loss, end in ("EVERYTHING", "ok"), ("CONTENTS", "error empty"):
                 plan = at_step("CRASH", 'name: "risk unsynced rename"', f"loses: {loss}")
                 self.assertIn(end, self.outcome(plan, "--seed", seed))
-        self.assertIn("risk unsynced rename", self.find("unsynced rename"))
+        self.assertIn("loses: CONTENTS", self.find("unsynced rename"))
 
     def test_one_connection_is_reset_between_two_sends(self):
         self.without_clients(HANDSHAKE, "survives: RESET_LINKS", count=2)
@@ -169,7 +169,7 @@ class StrategiesTest(ToyTest):
                            codes=(0, 4)) for seed in range(1, 30))
         before, silence, after = re.split(
             "let the clients rest", next(one for one in traces if "the clients rest" in one))
-        self.assertRegex(before, r"kill 2 random followers .*\(n2, n3\)")
+        self.assertRegex(before, r"kill n2, n3 ")
         self.assertNotIn("asks: ping", silence)
         self.assertIn("asks: ping", after)
 
