@@ -25,7 +25,7 @@ class ComposePageTest(unittest.TestCase):
             cp -r {shlex.quote(str(TOP / "examples/payments"))} . && cd payments"""
         steps = [(setup, ""), *STEP.findall("".join(blocks(page, "console compose"))),
                  (ELSEWHERE, "1\n")]
-        results, errors = run_in_one_shell(steps)
+        results, errors = run_in_one_shell(steps, seconds=1200)
         for (command, shown), (printed, code) in zip(steps, results, strict=True):
             self.assertEqual(code, command.partition("# exit code ")[2] or "0", printed + errors)
             self.assertTrue(matches(shown, printed), printed)

@@ -173,7 +173,7 @@ def steps_of(page):
     return STEP.findall(PORT.sub(lambda port: str(ports[port[0]]), session))
 
 
-def run_in_one_shell(steps):
+def run_in_one_shell(steps, seconds=240):
     """Returns the stdout and the exit code of each command, and all of stderr."""
     script = PRELUDE
     for command, _ in steps:
@@ -189,7 +189,7 @@ def run_in_one_shell(steps):
                                stderr=err, cwd=directory / "work", stdin=subprocess.DEVNULL,
                                start_new_session=True) as shell):
             try:
-                shell.wait(timeout=240)
+                shell.wait(timeout=seconds)
             except subprocess.TimeoutExpired:
                 os.killpg(shell.pid, signal.SIGKILL)
         results = re.findall(rf"(.*?)\n{SEPARATOR}(\d+)\n", (directory / "out").read_text("utf-8"),
