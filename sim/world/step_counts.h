@@ -50,13 +50,15 @@ class StepCounts {
   StepTable table() const;
 
  private:
+  using ByHost = std::array<uint32_t, kProgramNodesMax>;
+
   struct Known {
     std::string name;
     uint64_t hash = 0;
     StepRow row = {};
     uint64_t counted_period = UINT64_MAX;  // the last one in which it counts for s
     // By host: the position in `places_` of the last passage. The next one mostly has the same.
-    std::array<uint32_t, kProgramNodesMax> last_places{};
+    ByHost last_places{};
     uint64_t socket_count = 0;  // in this period; for a line, of the sends that have followed it
   };
   struct Place {
@@ -74,8 +76,8 @@ class StepCounts {
   std::unordered_map<uint64_t, uint32_t> step_by_hash_;
   std::vector<Place> places_;
   std::unordered_map<uint64_t, uint32_t> place_by_hash_;
-  std::array<uint32_t, kProgramNodesMax> last_steps_{};  // by host
-  std::array<uint32_t, 9> unsent_lines_{};  // by host: the last line, until a send follows
+  ByHost last_steps_{};
+  ByHost unsent_lines_{};                   // the last line, until a send follows
   std::array<uint64_t, 6> place_counts_{};  // in this period, by StepType
   std::array<uint64_t, 6> step_counts_{};
   uint64_t period_ = 0;

@@ -80,6 +80,20 @@ TEST(Steps, ALongStartLeavesHalfOfTheFaultsForLater) {
   EXPECT_NEAR(left_count, 120, 5);
 }
 
+TEST(Steps, EachHostOfALargeClusterHasItsOwnLastLine) {
+  StepCounts counts;
+  const auto send = [&](uint32_t host) {
+    return counts.pass(host, {StepType::kSocket, "send"}, 0, /*follows_start=*/false).socket_count;
+  };
+  for (uint32_t host = 0; host < kProgramNodesMax; ++host) EXPECT_EQ(send(host), host + 1);
+  for (uint32_t host = 0; host < kProgramNodesMax; ++host) {
+    const std::string line = "line " + std::to_string(host);
+    counts.pass(host, {StepType::kReport, line}, 0, /*follows_start=*/false);
+  }
+  counts.begin_period();
+  for (uint32_t host = 0; host < kProgramNodesMax; ++host) EXPECT_EQ(send(host), 1) << host;
+}
+
 TEST(Steps, AnErrorWaitsForACallThatCanHaveIt) {
   EXPECT_THAT(picked_steps(SYNC_FAILS), testing::ElementsAre(testing::Key("sync")));
   EXPECT_THAT(picked_steps(DISK_FULL), testing::ElementsAre(testing::Key("write")));
