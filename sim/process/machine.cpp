@@ -132,8 +132,6 @@ void save_inode(const Inode& inode, const std::string& path) {
 }  // namespace
 }  // namespace os
 
-std::string machine_ip(uint32_t number) { return os::ip_text(os::Addresses().ip_of(number)); }
-
 bool is_system_call(const std::string& name) {
   constexpr uint64_t kNumberEnd = 1024;
   for (uint64_t number = 0; number < kNumberEnd; ++number) {

@@ -35,8 +35,6 @@ namespace os {
 struct Kernel;
 }
 
-// The IPv4 address of a machine of SimTcp: 127.1.0.1 for machine 0, and so on.
-std::string machine_ip(uint32_t number);
 // Says why this computer cannot run programs in the simulator, or returns "" if it can.
 std::string tracing_problem();
 // The processor time of all programs of this process's machines that are still running. Those that
