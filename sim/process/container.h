@@ -28,6 +28,7 @@ struct Container {
   std::string host_name;
   std::string extra_hosts;                       // lines of /etc/hosts
   std::map<std::string, ContainerMount> mounts;  // by their paths, without links
+  std::map<std::string, uint32_t> file_modes;    // for some of MachineOptions::files
 };
 
 namespace os {

@@ -118,7 +118,10 @@ void FileTree::add_given_files(bool is_for_disk) {
   for (const auto& [path, text] : kernel_.options.files) {
     if (is_on_disk(path) != is_for_disk) continue;
     Found at = make_way(path);
-    const mode_t mode = S_IFREG | (text.starts_with("#!") ? 0700 : 0600);
+    mode_t mode = S_IFREG | (text.starts_with("#!") ? 0700 : 0600);
+    if (const auto& container = kernel_.options.container;
+        container && container->file_modes.contains(path))
+      mode = S_IFREG | container->file_modes.at(path);
     if (at.directory->place != Inode::Place::kReadOnly) {
       require(!at.inode || !at.inode->is_directory(), EISDIR);
       set_entry(at, nullptr);

@@ -14,6 +14,8 @@ class MachineObserver {
 
   // A program tries to connect to the machine with this number.
   virtual void on_connect(uint32_t /*to*/) {}
+  // A program has accepted a connection from another machine.
+  virtual void on_accept() {}
   // Bytes have gone to, or were read from, the machine with this number.
   virtual void on_sent(uint32_t /*to*/, uint64_t /*bytes*/) {}
   virtual void on_received(uint32_t /*from*/) {}

@@ -166,6 +166,7 @@ std::shared_ptr<Socket> Socket::accept() {
     accepted = std::make_shared<Socket>(kernel_, domain(), kind, 0);
     accepted->options_ = options_;
     accepted->use_wire(opened.socket);
+    kernel_.observer().on_accept();
   }
   return accepted;
 }

@@ -154,6 +154,7 @@ void ProcessCluster::enter(Phase phase) {
       clients_->boot();
       break;
     case Phase::kFirstCommand:
+      programs_.is_booting = false;
       if (clients_->is_prepared()) return;
       deadline_ = VirtualTime::max();  // the command has its own
       if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
@@ -241,6 +242,7 @@ void ProcessCluster::set_noise(const Params& params) {
 
 void ProcessCluster::begin_clients() {
   phase_ = Phase::kTest;
+  programs_.is_booting = false;
   programs_.test_begin = programs_.now();
   run_.result.test_begin = programs_.now().time_since_epoch();
   if (run_.spec.params.disk().written_back()) {

@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from images import folder
-from projects import REDIS, ProjectTest, after, mount, once, staying
+from projects import COMPLETE, REDIS, ProjectTest, after, mount, once, staying
 from simulated import BIN
 from toys import fault
 
@@ -94,6 +94,28 @@ class LifeTest(ProjectTest):
             self.said(hit("KILL"), codes=(1,))
             self.assertIn("does not start again", self.text)
 
+    def test_a_service_cannot_finish_before_it_is_healthy(self):
+        self.images(Cmd=["ls"], Healthcheck={"Test": ["CMD-SHELL", "false"]})
+        own = once(":", healthcheck={"test": ["CMD", "ls"]})
+        waiting = staying(healthcheck={"disable": True}, depends_on=after(web="healthy"))
+        for services in {"web": {}}, {"web": own}, {"web": once(":"), "other": waiting}:
+            self.project(**services)
+            self.assertRegex(self.error(1), r"web \(n.\) exits with the code 0.*never been health")
+        self.project(web=once(":"))
+        self.assertIn("web has a health check or ports, but exits with 0", self.error(0))
+        self.project(web=own, other=waiting | {"depends_on": after(web=DONE)})
+        self.assertNotIn("but exits", self.error(0))
+
+    def test_a_crash_is_excused_only_in_the_boot_and_named(self):
+        crash = "[ -e /was ] || { :>/was; echo 'panic: no database'; kill -ABRT $BASHPID; }"
+        self.project(web=staying(f"({crash}) || exit", restart="always"))
+        self.assertRegex(self.error(0), "web crashes during the boot, as `restart` allows: "
+                                        "[^(]*no database")
+        self.project(web=staying(f"({crash}) || exit"))
+        self.assertIn("a process crashes", self.error(1))
+        self.project(web=staying(f"sleep 4; ({crash}) || exit", restart="always"))
+        self.assertIn("a process crashes", self.error(1))
+
     def test_any_jsonl_file_has_assertions(self):
         line = json.dumps({"antithesis_assert": {"assert_type": "unreachable", "id": "no"}})
         self.project(web=staying(f"echo '{line}' >$ANTITHESIS_OUTPUT_DIR/own.jsonl"))
@@ -110,6 +132,50 @@ class LifeTest(ProjectTest):
         self.project("survives: KILL", a=REDIS, b=staying("sleep 20; :<>/dev/tcp/a/6379"))
         self.said(hit("KILL").replace("at_ms: 9", "at_ms: 900"), "--set", "boot_seed=1")
         self.assertRegex(self.text, r" 20\d\d\d\.\d+ ms  fault +fault 1: kill")
+
+
+class ExitAfterFaultTest(ProjectTest):
+    """Services without a health check that exit with 0."""
+
+    STALE = "[ -e /pid ] && exit; :>/pid\n"
+    SERVE = "exec redis-server --protected-mode no"
+    CLIENT = staying("sleep 1; :<>/dev/tcp/a/6379")
+
+    def end(self, plan, code):
+        self.said(plan, codes=(code,))
+        return " ".join(self.text.split())
+
+    def test_a_server_must_come_back(self):
+        for restart, words in [("no", "does not start again"),
+                               ("on-failure", "does not start again"),
+                               ("always", "has failed at its last")]:
+            self.project(a=once(self.STALE + self.SERVE, restart=restart), b=self.CLIENT)
+            self.assertIn(words, self.end(hit("KILL"), 1))
+            self.project(a=once(self.SERVE, restart=restart), b=self.CLIENT)
+            self.end(hit("KILL"), 0)
+
+    def test_a_restart_at_healing_is_watched(self):
+        self.project(a=once("[ -e /pid ] && sleep 2\n" + self.STALE + self.SERVE), b=self.CLIENT)
+        self.assertIn("does not start again",
+                      self.end(fault("KILL", 1900, more="duration_ms: 9000"), 1))
+
+    def test_what_may_be_a_server_or_a_job_is_undecided(self):
+        ends = f"({self.SERVE}) & sleep 4"
+        for script, kind, words in [(self.STALE + "sleep 99", "KILL", "just after its restart"),
+                                    (ends, "PAUSE", "after a fault, although it has served")]:
+            self.project(a=once(script), b=self.CLIENT)
+            self.assertIn("a exits with 0 " + words, self.end(hit(kind), 4))
+            self.project(a=once(script, restart="on-failure"), b=self.CLIENT)
+            self.assertIn("counts as a finished job", self.end(hit(kind), 0))
+
+    def test_a_job_may_begin_again_and_finish(self):
+        for script, fields in ("sleep 1.5", "starts_within_ms: 1000"), (COMPLETE + "; sleep 1", ""):
+            self.project(fields, a=once(script))
+            for kind in "PAUSE", "KILL":
+                self.assertIn("a exits with 0 after a fault, and counts as a finished job",
+                              self.end(hit(kind), 0))
+        self.project(a=once("sleep 0.2", restart="always"))
+        self.assertIn("a exits with the code 0, and `restart` starts it again", self.end("", 0))
 
 
 class NetworkTest(ProjectTest):
@@ -166,6 +232,14 @@ class VolumeTest(ProjectTest):
         self.assertIn("Read-only file system", lines[1])
         self.assertIn("/b/sub", lines)
         self.assertEqual([one.read_text() for one in (self.folder / "real/sub").iterdir()], ["r"])
+
+    def test_a_config_has_its_mode(self):
+        uses = [{"source": "c", "target": f"/{number}"} | mode for number, mode in enumerate(
+            [{}, {"mode": "0750"}, {"mode": 0o500}, {"mode": "0400"}])]
+        self.project(a=once("ls -l /[0-3] | while read a b; do echo $a; done; /1", configs=uses,
+                            user="store"), top={"configs": {"c": {"content": "echo runs"}}})
+        self.assertEqual(self.said(),
+                         ["-r--r--r--", "-r-xr-x---", "-r-x------", "-r--------", "runs"])
 
     def test_a_lock_is_common_and_ends_with_its_service(self):
         shared = {"volumes": [mount("v", "/v")]}

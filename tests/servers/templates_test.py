@@ -5,7 +5,7 @@ import re
 import unittest
 
 from images import save_tagged
-from projects import BASE, COMPLETE, REDIS, ProjectTest, mount, staying
+from projects import BASE, COMPLETE, REDIS, ProjectTest, mount, once, staying
 
 KINDS = ("first_a", "first_b", "singleton_driver_a", "parallel_driver_a", "serial_driver_a",
          "anytime_a", "eventually_a", "finally_a")
@@ -81,9 +81,22 @@ class TemplateTest(ProjectTest):
         self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
                          r"(?s)driver +starts main/parallel_driver_add.*kill store")
 
+    def test_a_driver_may_end_long_after_healing(self):
+        self.harness({"main/singleton_driver_a": "ask ping; sleep 100"})
+        self.assertIn("main/singleton_driver_a succeeds", self.seed(1))
+
+    def test_restart_excuses_no_crash_during_the_first_command(self):
+        store = once("(sleep 41; kill -ABRT $BASHPID) & exec redis-server --protected-mode no")
+        self.harness({"main/first_a": "ask set a b; sleep 2", "main/serial_driver_a": "ask ping"},
+                     restart="always", **store)
+        self.assertIn("a process crashes", self.seed(1, 1))
+
     def test_commands_that_never_end_do_not_pass(self):
-        self.harness({"main/serial_driver_a": "ask ping; sleep 9999", "main/finally_a": ":"})
-        self.assertIn("main/finally_a cannot run", self.seed(1, 4))
+        for name, others in [("serial_driver_a", {"main/finally_a": ":"}), ("serial_driver_a", {}),
+                             ("singleton_driver_a", {}),
+                             ("anytime_a", {"main/serial_driver_a": "ask ping"})]:
+            self.harness({f"main/{name}": "ask ping; sleep 9999"} | others)
+            self.assertRegex(self.seed(1, 4), f"main/{name} still runs .* after healing")
         self.harness({"main/serial_driver_a": "ask ping; sleep 9999", "main/finally_a": ":",
                       "main/eventually_a": ":"})
         self.assertIn("'main/finally_a' never runs", self.sweep("1..2", code=4))

@@ -52,6 +52,7 @@ class TemplateClients final : public ProgramClients {
   }
 
   void on_healed() override {
+    healed_at_ = programs_.now();
     waiting_.clear();
     has_met_faults_ |= programs_.faults.has_begun() && !running_.empty();
   }
@@ -178,9 +179,16 @@ class TemplateClients final : public ProgramClients {
   void end_drivers() {
     stage_ = Stage::kLast;
     for (const TemplateCommand* command : std::vector(running_)) {
-      if (choice_.last == nullptr || choice_.last != choice_.eventually)
+      // Only an `eventually_` command can tell whether the system works after all.
+      if (choice_.eventually == nullptr) {
+        programs_.findings.doubt(fmt::format(
+            "{} still runs {} ms after healing, so it or the system may hang. A test command must "
+            "exit; recovers_within_ms gives it more time",
+            command->name, (programs_.now() - healed_at_) / ms(1)));
+      } else if (choice_.last != choice_.eventually) {
         programs_.findings.remark_once(
             command->name + " still runs long after healing (recovers_within_ms), and is killed");
+      }
       nodes_[command->node]->service()->kill_commands();
       nodes_[command->node]->run_soon();
     }
@@ -190,8 +198,7 @@ class TemplateClients final : public ProgramClients {
     if (last != choice_.last) ++counts_[choice_.last->name].unfinished;
     if (last == nullptr && choice_.last != nullptr)
       programs_.findings.doubt(choice_.last->name +
-                               " cannot run, because another command had to be killed; "
-                               "recovers_within_ms gives more time");
+                               " cannot run, because another command has ended with its service");
     enqueue(last, nullptr);
   }
 
@@ -204,6 +211,7 @@ class TemplateClients final : public ProgramClients {
   std::deque<Start> waiting_;
   std::vector<const TemplateCommand*> running_;
   ClientAlarm restart_alarm_;
+  VirtualTime healed_at_{};
   VirtualTime kills_at_{};
   uint64_t first_contact_count_ = 0;
   bool has_driven_ = false;

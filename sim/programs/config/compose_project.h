@@ -52,6 +52,7 @@ struct Service {
   std::map<std::string, StartCondition> needs;
   std::map<std::string, ServiceMount> mounts;  // by their paths
   std::map<std::string, std::string> files;
+  std::map<std::string, uint32_t> file_modes;
   std::string host_name;
   std::string full_name;  // with its domain, if it has one
   std::set<std::string> aliases;

@@ -76,6 +76,11 @@ class ConfigValue {
     return all;
   }
   int64_t number(int64_t most) const { return number_in(text(), most); }
+  // Newer versions of compose print an octal string, and older ones a number.
+  uint32_t file_mode() const {
+    return static_cast<uint32_t>(
+        number_in(text(), 07777, datum_->kind == Datum::Kind::kString ? 8 : 10));
+  }
   // 0 if it is missing, or too short to matter.
   Duration span() const {
     return parse_time_span(text(), std::chrono::hours(24)).value_or(std::chrono::milliseconds(0));
@@ -100,10 +105,10 @@ class ConfigValue {
     if (*this && datum_->kind != kind) refuse();
     return static_cast<bool>(*this);
   }
-  int64_t number_in(std::string_view digits, int64_t most) const {
+  int64_t number_in(std::string_view digits, int64_t most, int base = 10) const {
     int64_t value = -1;
-    if (std::from_chars(digits.begin(), digits.end(), value).ptr != digits.end() || value < 0 ||
-        value > most)
+    if (std::from_chars(digits.begin(), digits.end(), value, base).ptr != digits.end() ||
+        value < 0 || value > most)
       refuse();
     return value;
   }
@@ -302,6 +307,7 @@ class ServiceReader {
         service_.mounts[path] = bind_of(file["file"].text(), true);
       } else if (file["content"]) {
         service_.files[path] = file["content"].text();
+        service_.file_modes[path] = use["mode"] ? use["mode"].file_mode() & 0555 : 0444;
       } else {
         lack(fmt::format("`{}` without `file` or `content`", key));
       }

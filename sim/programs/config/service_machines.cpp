@@ -105,6 +105,8 @@ void add_health_check(const Service& service, const HealthCheck& of_image, Servi
   if (words.size() < 2 || words[0] == "NONE") return;
   if (words[0] == "CMD-SHELL") words.insert(words.begin() + 1, {"/bin/sh", "-c"});
   launch.probe.emplace(launch.start).arguments.assign(words.begin() + 1, words.end());
+  // A job often borrows the image of a server.
+  rules.must_get_healthy = !own.test.empty() || (!service.command.words && !service.entrypoint);
   if (const int64_t ns = own.interval_ns > 0 ? own.interval_ns : of_image.interval_ns; ns > 0)
     rules.first_probe_after = std::min(rules.first_probe_after, Duration(ns));
   if (const int64_t ns = own.timeout_ns > 0 ? own.timeout_ns : of_image.timeout_ns; ns > 0)
@@ -117,7 +119,7 @@ Launch launch_of(const Replica& replica, const ImagePtr& image) try {
   launch.service = std::make_shared<ServiceRules>(service.rules);
   ServiceRules& rules = *launch.service;
   const std::string host_name = service.host_name.empty() ? replica.name() : service.host_name;
-  rules.container = {host_name, service.extra_hosts, {}};
+  rules.container = {host_name, service.extra_hosts, {}, service.file_modes};
   launch.start = service_start(service, service.command, image, host_name);
   launch.start.arguments = main_command(service, image->config);
   for (const ServiceCommand& hook : service.post_start) {
@@ -149,7 +151,10 @@ void add_dependency(const Service& service, uint32_t number, uint32_t other,
         service, fmt::format("`depends_on` waits for {}, which {}", setup.node_names[other], why));
   };
   if (setup.test == other) refuse("is the test, and starts after all other services");
-  if (condition == StartCondition::kHealthy && !needed.probe) refuse("has no `healthcheck`");
+  if (condition == StartCondition::kHealthy) {
+    if (!needed.probe) refuse("has no `healthcheck`");
+    needed.service->must_get_healthy = true;
+  }
   if (condition == StartCondition::kCompleted) {
     if (needed.service->restart == ServiceRules::Restart::kAlways)
       refuse("`restart` never lets end");

@@ -19,6 +19,7 @@ struct ServiceRules {
   Container container;
   std::map<uint32_t, StartCondition> needs;  // of other nodes, before its first start
   bool runs_once = false;                    // another service waits for its end
+  bool must_get_healthy = false;             // its health check is meant for its command
   bool runs_commands = false;                // of a template
   Restart restart = Restart::kNo;
   bool has_input = false;

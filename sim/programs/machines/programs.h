@@ -33,6 +33,7 @@ struct Programs {
   Findings& findings;
   Narrator* narrator = nullptr;  // null if the run is not traced
   std::vector<Program*> all = {};
+  bool is_booting = true;    // until the first command of a template, or else the test
   VirtualTime test_begin{};  // when the cluster was ready
   Duration plan_delay{0};    // so long, the plan has waited for the clients
   SdkState sdk = {};

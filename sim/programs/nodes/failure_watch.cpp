@@ -130,7 +130,8 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
        .scene = end.scene});
 }
 
-void FailureWatch::report_exit(const std::string& when, const std::string& rule) {
+void FailureWatch::report_exit(const std::string& when, const std::string& rule,
+                               const std::string& advice) {
   drop_lines_of_data();
   const Ending& end = program_.last_ending();
   Finding finding{.oracle = Oracle::kProcess,
@@ -144,7 +145,7 @@ void FailureWatch::report_exit(const std::string& when, const std::string& rule)
     finding.symptom = with_first_line(end.symptom);
     finding.message += ". Its last: " + end.message;
   }
-  finding.message += program_.advice_if_starting();
+  finding.message += program_.advice_if_starting() + advice;
   programs_.findings.report(finding);
 }
 

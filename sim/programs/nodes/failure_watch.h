@@ -27,7 +27,7 @@ class FailureWatch {
   // These report that the whole node has ended. A marked line counts as a part of that.
   // `breaks_exit_rule`: a mere exit would be a violation too. REQUIRES: has_crash()
   void report_crash(bool breaks_exit_rule);
-  void report_exit(const std::string& when, const std::string& rule);
+  void report_exit(const std::string& when, const std::string& rule, const std::string& advice);
   // Reports the first failure that it has seen, if any.
   void report();
   // Reports all, so that a known one hides no other.

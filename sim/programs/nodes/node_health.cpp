@@ -21,7 +21,10 @@ bool ProcessHost::is_up() const {
 
 void ProcessHost::check() {
   if (test_ || has_finished()) return;
-  operator_.set_checking(program_.launch().probe || !is_up() || failed_start_count_ > 0);
+  // A project may have no client that would miss a service, so its restart is watched for a while.
+  if (service_ && start_count() > 1) watched_until_ = programs_.now() + settling_time_left();
+  operator_.set_checking(program_.launch().probe || !is_up() ||
+                         watching_time_left() > Duration(0) || failed_start_count_ > 0);
   if (operator_.is_checking()) run_soon();
 }
 
@@ -100,6 +103,10 @@ Duration ProcessHost::settling_time_left() const {
          programs_.now();
 }
 
+Duration ProcessHost::watching_time_left() const {
+  return failed_start_count_ > 0 ? settling_time_left() : watched_until_ - programs_.now();
+}
+
 // ---- Ends
 
 void ProcessHost::note_disk_trouble() {
@@ -117,13 +124,11 @@ bool ProcessHost::gives_up_on_disk(const Ending& end) const {
 }
 
 std::string ProcessHost::age_text() const {
-  return fmt::format("{} ms after its {}", (programs_.now() - life_.started_at) / ms(1),
-                     start_count() == 1 ? "start" : "restart");
+  return fmt::format("{} ms after its {}", age() / ms(1), start_count() == 1 ? "start" : "restart");
 }
 
 const char* ProcessHost::exit_rule() const {
-  if (programs_.now() - life_.started_at >= programs_.setup.starts_within)
-    return "a process ends without a cause";
+  if (age() >= programs_.setup.starts_within) return "a process ends without a cause";
   return start_count() == 1 ? "a server does not start" : "a server does not start again";
 }
 
@@ -137,8 +142,12 @@ bool ProcessHost::judge_crash(const Ending& crash) {
   if (crash.kind == Ending::Kind::kAbort && has_damaged_disk()) return false;
   // With `restart`, many services wait for their database in this way.
   if (crash.kind == Ending::Kind::kAbort && service_ && program_.launch().may_exit &&
-      programs_.test_begin == VirtualTime())
+      programs_.is_booting) {
+    programs_.findings.remark(fmt::format("{} crashes during the boot, as `restart` allows: {}",
+                                          printable(programs_.setup.host_name(number())),
+                                          crash.symptom));
     return false;
+  }
   failures_.on_crash(crash, age_text(), exit_rule());
   return true;
 }
@@ -173,19 +182,23 @@ void ProcessHost::judge_exit() {
     exit_text_ += ", as it may while it is replaced";
     return;
   }
-  if (service_ && service_->finish()) {
+  if (service_ && service_->finish(age())) {
     operator_.on_end();
     return operator_.set_checking(false);
   }
   if (may_exit && (!service_ || exit->has_failed() ||
                    service_->rules().restart == ServiceRules::Restart::kAlways)) {
-    programs_.findings.remark(service_ ? "a service ends, and `restart` starts it again"
+    programs_.findings.remark(service_ ? fmt::format("{} {}, and `restart` starts it again",
+                                                     printable(programs_.setup.host_name(number())),
+                                                     exit_text_)
                                        : "a server ends as may_exit allows, and is started again");
+    // `restart: always` may well repeat a job, but a job serves nobody.
+    const bool has_failed = exit->has_failed() || (service_ && program_.recorder().has_accepted());
     failed_start_count_ =
-        exit->has_failed() && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
+        has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
     return;
   }
-  failures_.report_exit(age_text(), exit_rule());
+  failures_.report_exit(age_text(), exit_rule(), service_ ? service_->exit_advice() : "");
 }
 
 }  // namespace tally::sim

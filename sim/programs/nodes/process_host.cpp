@@ -153,7 +153,7 @@ void ProcessHost::destroy_node() {
     programs_.findings.remark_once(
         "a server syncs files outside its volumes, which each start loses");
   operator_.on_end();
-  if (service_) service_->on_end();
+  if (service_) service_->on_end(age());
   preparing_.reset();
   replacement_.drop_command();
   is_shielded_ = false;
@@ -245,9 +245,8 @@ Time ProcessHost::continue_operating() {
     const Duration pause = life_.started_at + service_->rules().first_probe_after - programs_.now();
     if (pause > Duration(0)) return std::min(next, now() + pause);
   }
-  const Duration left = failed_start_count_ > 0 ? settling_time_left() : Duration(0);
-  next = std::min(next, operator_.run_check(now(), now() + left));
-  if (!operator_.is_checking() && service_) service_->on_healthy();
+  next = std::min(next, operator_.run_check(now(), now() + watching_time_left()));
+  if (!operator_.is_checking() && service_ && operator_.launch().probe) service_->on_healthy();
   if (!operator_.is_checking() && replacement_.stage() == Stage::kJoining) {
     replacement_.end();
     if (!has_damaged_disk()) first_start_after_damage_ = 0;

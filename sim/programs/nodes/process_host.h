@@ -163,11 +163,13 @@ class ProcessHost final : public Host {
   bool has_damaged_disk() const { return disk_state_ >= DiskState::kDamaged; }
   void note_disk_trouble();
   bool gives_up_on_disk(const Ending& end) const;
+  Duration age() const { return programs_.now() - life_.started_at; }
   std::string age_text() const;
   const char* exit_rule() const;
   bool judge_crash(const Ending& crash);
   bool is_stuck_in_replacement() const;
   Duration settling_time_left() const;
+  Duration watching_time_left() const;
   void judge_exit();
   std::string service_complaint() const;
 
@@ -178,6 +180,7 @@ class ProcessHost final : public Host {
   std::string exit_text_;
   uint64_t disk_count_ = 1;
   uint64_t failed_start_count_ = 0;  // in a row; only with `may_exit`
+  VirtualTime watched_until_{};      // without a probe, it cannot pass earlier
   bool has_been_up_ = false;
 
   Program program_;

@@ -1,9 +1,12 @@
 #include "sim/programs/nodes/service_life.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
+#include "core/text.h"
 #include "sim/world/fault_runner.h"
 
 namespace tally::sim {
@@ -36,22 +39,55 @@ void ServiceLife::begin_hook(size_t position) {
                 Errand::Rules{"post_start", programs_.setup.set_up_attempt_max()});
 }
 
-bool ServiceLife::finish() {
+bool ServiceLife::has_succeeded() const {
   const std::optional<ProgramExit> exit = program_.machine().exit();
-  if (!exit || exit->has_failed() || rules_.restart == ServiceRules::Restart::kAlways) return false;
-  // It would never be healthy again.
-  if (has_been_healthy_ && programs_.faults.has_begun()) return false;
-  state_ = State::kFinished;
-  programs_.say(program_.number(), "exits with the code 0, and is finished");
-  if (!rules_.runs_once && (program_.launch().probe || !rules_.ports.empty())) {
-    programs_.findings.remark(programs_.setup.host_name(program_.number()) +
-                              " has a health check or ports, but exits with 0 and is finished");
+  return exit && !exit->has_failed();
+}
+
+// Compose does not say whether a service is a job or a server, so this goes by what it has done.
+// Returns false if it is certainly a server.
+bool ServiceLife::judge_end_after_fault(Duration age) {
+  const bool has_served = program_.recorder().has_accepted();
+  const bool gives_up = age < std::min(longest_life_, programs_.setup.starts_within);
+  if (has_been_healthy_ || (has_served && gives_up)) return false;
+  const std::string name = printable(programs_.setup.host_name(program_.number()));
+  if ((!has_served && !gives_up) || rules_.restart == ServiceRules::Restart::kOnFailure) {
+    programs_.findings.remark(name + " exits with 0 after a fault, and counts as a finished job");
+    return true;
   }
-  on_end();
+  programs_.findings.doubt(fmt::format(
+      "{} exits with 0 {}. Give it a `healthcheck` if it is a server, or `restart: on-failure` if "
+      "it is a job that may end",
+      name,
+      has_served ? "after a fault, although it has served others" : "just after its restart"));
   return true;
 }
 
-void ServiceLife::on_end() {
+bool ServiceLife::finish(Duration age) {
+  if (!has_succeeded() || rules_.restart == ServiceRules::Restart::kAlways) return false;
+  if (!rules_.runs_once) {
+    if (rules_.must_get_healthy && !has_been_healthy_) return false;
+    if (programs_.faults.has_begun()) {
+      if (!judge_end_after_fault(age)) return false;
+    } else if (program_.launch().probe || !rules_.ports.empty()) {
+      programs_.findings.remark(printable(programs_.setup.host_name(program_.number())) +
+                                " has a health check or ports, but exits with 0 and is finished");
+    }
+  }
+  state_ = State::kFinished;
+  programs_.say(program_.number(), "exits with the code 0, and is finished");
+  on_end(age);
+  return true;
+}
+
+std::string ServiceLife::exit_advice() const {
+  if (!has_succeeded() || has_been_healthy_ || !rules_.must_get_healthy) return {};
+  return ". It has never been healthy. A server must stay in the foreground, and a job needs "
+         "`healthcheck: {disable: true}`";
+}
+
+void ServiceLife::on_end(Duration age) {
+  if (!rests()) longest_life_ = std::max(longest_life_, age);
   hook_.reset();
   kill_commands();
 }

@@ -7,6 +7,7 @@
 #include <functional>
 #include <list>
 #include <optional>
+#include <string>
 
 #include "sim/programs/machines/errand.h"
 #include "sim/programs/machines/program.h"
@@ -38,10 +39,13 @@ class ServiceLife {
   VirtualTime starts_at() const { return starts_at_; }
   void on_start();
   void on_healthy() { has_been_healthy_ = true; }
-  // The program has ended by itself. Returns true if that finishes the service.
-  bool finish();
-  // All processes of the machine have ended.
-  void on_end();
+  // The program has ended by itself, `age` after its start. Returns true if that finishes the
+  // service.
+  bool finish(Duration age);
+  // Says why an exit with 0 has not finished it, as further sentences of a verdict.
+  std::string exit_advice() const;
+  // All processes of the machine have ended, `age` after their start.
+  void on_end(Duration age);
 
   void begin_command(const TemplateCommand& command, Duration limit, OnEnd on_end);
   void kill_commands();
@@ -52,6 +56,8 @@ class ServiceLife {
   enum class State : uint8_t { kWaiting, kRunning, kFinished };
 
   void begin_hook(size_t position);
+  bool has_succeeded() const;
+  bool judge_end_after_fault(Duration age);
 
   Programs& programs_;
   Program& program_;
@@ -60,6 +66,7 @@ class ServiceLife {
   VirtualTime starts_at_ = VirtualTime::max();
   bool has_started_ = false;  // with all of `post_start`
   bool has_been_healthy_ = false;
+  Duration longest_life_{0};  // of those that have ended
   size_t hook_position_ = 0;
   std::optional<Errand> hook_;
   std::list<std::pair<OnEnd, Errand>> commands_;
