@@ -197,6 +197,26 @@ class NetworkTest(ProjectTest):
                               capture_output=True, text=True, check=True)
         self.assertRegex(done.stdout, rf"addr={net}.3:\d+ laddr={net}.2:6379")
 
+    def test_32_nodes_talk_to_listeners_at_any_ipv6_address(self):
+        self.python("""
+            listener = socket.create_server(("::", 7000), family=socket.AF_INET6,
+                                            dualstack_ipv6=True)
+            print("is up")
+            while True:
+                time.sleep(0.4)
+                print("goes on")
+                if ID % 2:
+                    ask(IPS[ID], "hello")
+                else:
+                    peer, address = listener.accept()
+                    print("hears", address[0])
+                    peer.close()
+            """, "")
+        self.nodes('run: "/usr/bin/python3 -S {here}/node.py {id} {ips}"', count=32,
+                   top='model: "none" survives: [KILL, PARTITION]')
+        self.assertRegex(self.trace(), r"n32 +\| hears ::ffff:127.1.0.31\n")
+        self.check_sharing("cluster.txtpb", range(1, 4))
+
     def test_fixed_addresses(self):
         self.check_addresses("127.7.1")
 
