@@ -250,6 +250,10 @@ void ProcessCluster::count_work() {
   }
   for (const auto& [kind, count] : run_.faults.unfelt())
     run_.result.work.faults[fault_name(kind)].bad = count;
+  // The last command counts too, because a service may make the load that it checks.
+  if (programs_.setup.needs_traffic() && run_.faults.has_begun() && is_over_)
+    run_.result.work.checks["messages from the workload"].good =
+        traffic().work_count - first_traffic_.work_count;
   for (const auto& [name, command] : programs_.setup.actions())
     run_.result.work.actions[printable(name)];
   for (const auto& node : nodes_) {

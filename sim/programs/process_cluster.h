@@ -60,6 +60,11 @@ class ProcessCluster final : public Cluster {
     kLastWork,      // until the clients and a test are done
   };
 
+  struct Traffic {
+    uint64_t contact_count = 0;  // by all nodes, also in vain
+    uint64_t work_count = 0;     // sends by those that ClusterSetup::makes_work()
+  };
+
   // ---- process_phases.cpp
   void enter(Phase phase);
   bool is_complete() const;
@@ -75,7 +80,7 @@ class ProcessCluster final : public Cluster {
   void heal();
   void run_setup();
   void release_services();
-  uint64_t traffic_count() const;
+  Traffic traffic() const;
   bool is_warming_up() const;
 
   // ---- process_scene.cpp
@@ -107,7 +112,7 @@ class ProcessCluster final : public Cluster {
   std::optional<Program> setup_machine_;
   std::optional<Errand> setup_;
   bool has_setup_said_complete_ = false;
-  uint64_t first_traffic_count_ = 0;  // when the test began
+  Traffic first_traffic_;  // when the test began
   bool has_written_cores_ = false;
   ClientAlarm setup_alarm_;
   const ProcessHost* upgraded_last_ = nullptr;

@@ -143,7 +143,8 @@ void ProcessCluster::enter(Phase phase) {
     case Phase::kClients:
       deadline_ = now;
       if (!has_stages(run_.spec.params)) break;
-      if (now - last_entered_at >= setup.starts_within + setup.recovers_within) {
+      if (!programs_.sdk.is_setup_complete &&
+          now - last_entered_at >= setup.starts_within + setup.recovers_within) {
         findings_.remark(setup.has_project()
                              ? "the boot has waited in vain for setup_complete; let a service send "
                                "it, or shorten the wait with starts_within_ms"
@@ -172,17 +173,24 @@ void ProcessCluster::enter(Phase phase) {
   if (!is_complete()) run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
 }
 
-uint64_t ProcessCluster::traffic_count() const {
-  uint64_t count = 0;
-  for (const auto& node : nodes_) count += node->program().contact_count();
-  return count;
+// Commands may share their machine with a server.
+ProcessCluster::Traffic ProcessCluster::traffic() const {
+  Traffic all;
+  for (const auto& node : nodes_) {
+    const Program& program = node->program();
+    all.contact_count += program.contact_count();
+    if (!programs_.setup.makes_work(node->number())) continue;
+    all.contact_count += program.machine().loopback_count();
+    all.work_count += program.machine().loopback_count() + program.recorder().send_count();
+  }
+  return all;
 }
 
 // A service may be the workload of its project, and sleep at first.
 bool ProcessCluster::is_warming_up() const {
   const ClusterSetup& setup = programs_.setup;
   if (!setup.has_project() || setup.has_workload()) return clients_->is_warming_up();
-  return nodes_.size() > 1 && traffic_count() == first_traffic_count_ &&
+  return nodes_.size() > 1 && traffic().contact_count == first_traffic_.contact_count &&
          programs_.plan_delay < 2 * setup.recovers_within;
 }
 
@@ -248,7 +256,7 @@ void ProcessCluster::begin_clients() {
   if (run_.spec.params.disk().written_back()) {
     for (const auto& node : nodes_) node->write_back();
   }
-  first_traffic_count_ = traffic_count();
+  first_traffic_ = traffic();
   clients_->start();
   if (test_node_ != nullptr) test_node_->release_test();
   if (has_stages(run_.spec.params)) return;
@@ -274,10 +282,11 @@ void ProcessCluster::heal() {
   end_faults();
   clients_->on_healed();
   const ClusterSetup& setup = programs_.setup;
-  if (setup.has_project() && !setup.has_workload() && programs_.sdk.is_used && nodes_.size() > 1 &&
-      run_.faults.has_begun())
+  const bool services_work =
+      setup.has_project() && !setup.has_workload() && programs_.sdk.is_used && nodes_.size() > 1;
+  if ((services_work || setup.needs_traffic()) && run_.faults.has_begun())
     run_.result.work.checks["messages between services"].good =
-        traffic_count() - first_traffic_count_;
+        traffic().contact_count - first_traffic_.contact_count;
   for (const auto& node : nodes_) {
     node->heal();
     run_.faults.start_node(*node);

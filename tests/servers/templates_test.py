@@ -81,6 +81,22 @@ class TemplateTest(ProjectTest):
         self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
                          r"(?s)driver +starts main/parallel_driver_add.*kill store")
 
+    def test_a_workload_must_reach_a_service(self):
+        words = "it has no messages from the workload"
+        for address in "typo/6379", "store/1":
+            self.harness({"main/parallel_driver_a": f":<>/dev/tcp/{address}; sleep 1"})
+            self.assertIn(words, self.sweep("1..3", code=4))
+        idle = {"main/parallel_driver_a": "sleep 1", "main/eventually_a": "sleep 1; ask ping"}
+        self.harness(idle)
+        self.assertIn("it has no messages between services", self.sweep("1..3", code=4))
+        self.project(driver=staying(f"sleep 40; {COMPLETE}", image="driver"), store=REDIS,
+                     load=once(ASK + "while sleep 2; do ask ping; done"))
+        self.assertNotIn("waited in vain", self.sweep("1..3"))
+        for is_read_only, code in (True, 4), (False, 0):
+            self.project('test: "t"', t=once("sleep 5", volumes=[mount("v", "/v", read_only=True)]),
+                         store=REDIS | {"volumes": [mount("v", "/v", read_only=is_read_only)]})
+            self.assertEqual(words in self.sweep("1..3", code=code), is_read_only)
+
     def test_a_driver_may_end_long_after_healing(self):
         self.harness({"main/singleton_driver_a": "ask ping; sleep 100"})
         self.assertIn("main/singleton_driver_a succeeds", self.seed(1))

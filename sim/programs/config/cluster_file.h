@@ -98,6 +98,10 @@ struct ClusterSetup {
   bool has_workload() const { return test || client_count > 0; }
   // Returns true if the node meets only the faults that can_hit_test().
   bool is_spared(size_t number) const;
+  // Returns true if the node runs the test, or commands of a template.
+  bool makes_work(size_t number) const;
+  // Returns true if a project has such nodes, and only the network connects them with the others.
+  bool needs_traffic() const;
   // The time for each step of the set-up.
   Duration set_up_step_max() const;
   // Sets which files the machine has.

@@ -33,9 +33,33 @@ bool ClusterSetup::shows_readiness() const {
   return setup || has_project() || std::ranges::any_of(nodes, shows);
 }
 
+bool ClusterSetup::makes_work(size_t number) const {
+  return test == number || (nodes[number].service && nodes[number].service->runs_commands);
+}
+
 bool ClusterSetup::is_spared(size_t number) const {
-  const ServiceRules* service = nodes[number].service.get();
-  return test == number || (service != nullptr && (service->runs_commands || service->runs_once));
+  return makes_work(number) || (nodes[number].service && nodes[number].service->runs_once);
+}
+
+bool ClusterSetup::needs_traffic() const {
+  bool has_server = false;
+  std::set<std::string> of_workload;
+  std::set<std::string> of_servers;
+  std::set<std::string> writable;
+  for (size_t number = 0; number < nodes.size(); ++number) {
+    has_server |= !is_spared(number);
+    if (!nodes[number].service) continue;
+    for (const auto& [path, mount] : nodes[number].service->container.mounts) {
+      if (mount.kind != ContainerMount::Kind::kShared) continue;
+      (makes_work(number) ? of_workload : of_servers).insert(mount.volume);
+      if (!mount.is_read_only) writable.insert(mount.volume);
+    }
+  }
+  const auto connects = [&](const std::string& volume) {
+    return of_workload.contains(volume) && of_servers.contains(volume);
+  };
+  return has_project() && (test || !templates.empty()) && has_server &&
+         std::ranges::none_of(writable, connects);
 }
 
 // The services of a project start one after the other, and may migrate databases on the way.

@@ -26,6 +26,7 @@ void Recorder::on_sent(uint32_t to, uint64_t bytes) {
     return;
   }
   sent_bytes_[to] += bytes;
+  ++send_count_;
   if (programs_.narrator == nullptr) return;
   std::vector<ProgramRecord::Traffic>& traffic = record_.traffic;
   for (auto one = traffic.rbegin(); one != traffic.rend(); ++one) {

@@ -33,6 +33,8 @@ class Recorder final : public MachineObserver {
   uint64_t bytes_sent_to(uint32_t node) const {
     return sent_bytes_.contains(node) ? sent_bytes_.at(node) : 0;
   }
+  // How often it has sent bytes to other nodes.
+  uint64_t send_count() const { return send_count_; }
   // When it has last answered a client.
   std::optional<VirtualTime> answered_at() const { return answered_at_; }
   // Returns true if it has ever accepted a connection from another machine.
@@ -53,6 +55,7 @@ class Recorder final : public MachineObserver {
   std::map<uint32_t, Contact> contacts_;
   std::optional<VirtualTime> answered_at_;
   bool has_accepted_ = false;
+  uint64_t send_count_ = 0;
   std::set<uint32_t> waiting_;  // the machines that have sent something, and got nothing since
   std::map<uint32_t, uint64_t> sent_bytes_;  // by the receiving node
   std::map<std::string, uint64_t> refused_;
