@@ -12,6 +12,7 @@
 #include "lib/simulator/output.h"
 #include "lib/simulator/style.h"
 #include "lib/simulator/sweep_progress.h"
+#include "lib/simulator/wording.h"
 #include "sim/replay/activity.h"
 #include "sim/replay/capsule.h"
 #include "sim/replay/layout.h"
@@ -102,9 +103,14 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
               "answers of its clients. If they are right, the servers have a bug that needs no "
               "fault.\n";
   }
-  trial.failure = fmt::format("{}  {}\n{}replay: {}\n", head, message_of(result), help, replay);
+  // Some harnesses fail an assertion on purpose.
+  const std::string offer = result.violates(sim::Oracle::kAssertion) && !spec.subject.source.command
+                                ? kWordingForPrograms.after_violation(*result.violation)
+                                : "";
+  trial.failure =
+      fmt::format("{}  {}\n{}replay: {}\n", head, message_of(result), help + offer, replay);
   trial.shown_failure = sim::wrapped_lines(program_name() + ": " + head) +
-                        sim::message_text(message_of(result)) + sim::wrapped_lines(help) +
+                        sim::message_text(message_of(result)) + sim::wrapped_lines(help) + offer +
                         labelled_command("replay", replay);
 }
 

@@ -141,8 +141,11 @@ std::string gaps_row(const sim::SweepRecord& record, const Closing& closing) {
       work.places, [](const auto& one) { return one.second == 0; }, "lock site", "had no delay");
   gaps.add(sum_of(work.faults).bad, "fault", " had no effect");
   gaps.add(sum_of(work.actions).bad, "action", " failed");
-  const auto is_untested = [](const auto& one) { return one.second.good + one.second.bad == 0; };
-  gaps.add(std::ranges::count_if(work.commands, is_untested), "test command", " never finished");
+  std::vector<std::string> unfinished;
+  for (const auto& [name, one] : work.commands) {
+    if (one.good + one.bad == 0) unfinished.push_back(printable(name));
+  }
+  gaps.add(unfinished, "test command", " never finished");
   gaps.add(assertions_that(record, sim::PropertyState::kUntested), "assertion", " never came true");
   gaps.add(assertions_that(record, sim::PropertyState::kNeverReached), "assertion", " never ran");
   gaps.add(record.refused_calls.size(), "kind", " of system call refused");

@@ -272,6 +272,14 @@ void ProcessCluster::add_remarks() {
         fmt::format("n{} has served, but not since its last start, although it was asked{}",
                     node->id().value(), node->program().launch().probe ? "" : "; give it a probe"));
   }
+  for (const auto& node : nodes_) {
+    if (node->service() == nullptr || !node->service()->rules().runs_commands ||
+        !node->program().recorder().accepted_at())
+      continue;
+    findings_.remark(printable(programs_.setup.host_name(node->number())) +
+                     " serves others, but has test commands, so it is never killed, stopped or "
+                     "paused");
+  }
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
   if (records_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
     findings_.remark("no line of any log contains the text of leads_when");

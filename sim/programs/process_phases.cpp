@@ -131,8 +131,8 @@ void ProcessCluster::enter(Phase phase) {
       setup_machine_->on_setup_complete([this] { has_setup_said_complete_ = true; });
       setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
       break;
+    case Phase::kRejoin: deadline_ += setup.start_period(); [[fallthrough]];
     case Phase::kJoin:
-    case Phase::kRejoin:
       setup_.reset();
       for (const auto& node : nodes_) node->check();
       break;
@@ -314,12 +314,14 @@ void ProcessCluster::on_deadline() {
   });
   const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (phase_ == Phase::kRejoin) {
-    return findings_.report({Oracle::kLiveness,
-                             "a healed node does not work again",
-                             fmt::format("{} ms (recovers_within_ms) after the last fault, {}",
-                                         setup.recovers_within / ms(1), why),
-                             {},
-                             symptom});
+    return findings_.report(
+        {Oracle::kLiveness,
+         "a healed node does not work again",
+         fmt::format("{} ms (recovers_within_ms{}) after the last fault, {}",
+                     (setup.recovers_within + setup.start_period()) / ms(1),
+                     setup.start_period() > ms(0) ? " and start_period" : "", why),
+         {},
+         symptom});
   }
   why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
                     setup.set_up_step_max() / ms(1), why);

@@ -96,7 +96,10 @@ bool is_node_name_line(const TraceLine& line) {
 
 std::string node_names_text(const Story& story) {
   std::string text;
-  for (const auto& [number, name] : given_names(story))
+  const GivenNames by_text = given_names(story);
+  std::vector<std::pair<std::string, std::string>> names(by_text.begin(), by_text.end());
+  std::ranges::stable_sort(names, {}, [](const auto& one) { return one.first.size(); });
+  for (const auto& [number, name] : names)
     text += fmt::format("{}{} is {}", text.empty() ? "" : ", ", number, name);
   return text.empty() ? text : wrapped("", text + ".");
 }

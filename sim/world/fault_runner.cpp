@@ -592,6 +592,11 @@ void FaultRunner::start_node(Host& host) {
   handle_node_exit(host, host.take_exit_reason());
 }
 
+// The event of an earlier exit is still there if healing has started the node before its time.
+void FaultRunner::on_start_event(Host& host) {
+  if (env_.queue.now() >= restarts_at_[host.number()]) start_node(host);
+}
+
 void FaultRunner::count_failed_sync(const Host& host) {
   if (host.disk().sync_fails()) return;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
@@ -624,7 +629,8 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kStopped) {
     // Try to restart the node now. If an active fault requires the node to stay down, it starts
     // when that fault ends instead.
-    env_.queue.push(env_.queue.now() + host.restart_delay(), EventKind::kStart, host.number());
+    restarts_at_[host.number()] = env_.queue.now() + host.restart_delay();
+    env_.queue.push(restarts_at_[host.number()], EventKind::kStart, host.number());
   }
   set_disk_faults(host);
 }

@@ -81,6 +81,7 @@ class FaultRunner {
 
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
+  void on_start_event(Host& host);
   // Call this after every call into a node. If `reason` says that the node crashed or stopped, this
   // function updates the fault statistics and makes sure that the node restarts later.
   void handle_node_exit(Host& host, Host::ExitReason reason);
@@ -209,8 +210,9 @@ class FaultRunner {
   std::vector<size_t> due_faults_;
   std::vector<size_t> step_waiters_;  // the positions of the faults that wait for a step
   StepCounts steps_;
-  VirtualTime start_ends_at_{};  // of the node that has started last
-  VirtualTime step_origin_{};    // of the faults that were scheduled last
+  std::map<uint32_t, VirtualTime> restarts_at_;  // by host, after its last exit
+  VirtualTime start_ends_at_{};                  // of the node that has started last
+  VirtualTime step_origin_{};                    // of the faults that were scheduled last
   bool stopped_ = false;
   bool has_begun_ = false;
   uint64_t no_effect_count_ = 0;

@@ -206,7 +206,7 @@ void World::dispatch_to_host(const Event& event) {
   if (event.kind == EventKind::kStart) {
     // Try to start the node. start_node() does nothing if a fault is keeping the host down. The
     // node then starts later, when that fault ends.
-    faults_.start_node(host);
+    faults_.on_start_event(host);
     return;
   }
   if (host.state() == Host::State::kPaused) {

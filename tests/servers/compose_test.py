@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import unittest
@@ -38,15 +39,38 @@ class ProgramTest(ProjectTest):
         for keys, words in [({"privileged": True}, "`privileged`"), ({"novel": 1}, "`novel`"),
                             ({"network_mode": "host"}, "`network_mode`"),
                             ({"cap_add": ["NET_ADMIN"]}, "NET_ADMIN"),
+                            ({"sysctls": {"net.ipv4.ip_forward": "1"}, "pid": "host"},
+                             "`pid`, `sysctls: net.ipv4.ip_forward`"),
+                            ({"volumes": [mount("./~/a", "/a")]}, "--env HOME"),
+                            ({"volumes": [mount("./no", "/a", bind={"create_host_path": False})]},
+                             "no', which does not exist"),
+                            ({"secrets": [{"source": "s"}]}, "key', which does not exist"),
                             ({"volumes": [mount("./docker.sock", "/s")]}, "docker.sock"),
                             ({"command": "a b"}, "cannot be"), ({"user": "who"}, "'who'"),
                             ({"volumes": [mount("", "v:/a")]}, "no path"),
                             ({"command": ["absent"]}, "cannot run absent"),
                             ({"depends_on": after(other="healthy")}, "no `healthcheck`")]:
-            self.project(web=staying() | keys, other=staying())
+            self.project(web=staying() | keys, other=staying(),
+                         top={"secrets": {"s": {"file": "./key"}}})
             self.assertRegex(self.error(), "web.*" + words)
         self.project(web=staying(image="db:7"), other=staying())
         self.assertRegex(self.error(), "lacks db:7.*docker save -o .*images.tar app:latest db:7")
+
+    def test_each_key_without_an_effect_is_listed(self):
+        self.project(
+            off=staying(scale=0, privileged=True), job=once(":"),
+            web=staying(deploy={"resources": {"limits": {"cpus": 1, "memory": "99999999"}},
+                                "placement": {}}, restart="on-failure:3", runtime="runc",
+                        depends_on={"job": {"condition": "service_started", "required": True,
+                                            "restart": True}}, dns_search=[""],
+                        healthcheck={"test": ["CMD", "ls"], "retries": 3}, tmpfs=["/t:ro"],
+                        sysctls={"net.core.somaxconn": "9"}, environment={"A": "b"},
+                        volumes=[mount("/dev/urandom", "/dev/random"),
+                                 {"type": "tmpfs", "target": "/u", "read_only": True}]),
+            top={"networks": {"n": {"name": "n", "enable_ipv6": True, "ipam": {}}}})
+        self.assertIn("ignored: depends_on.restart, deploy.resources.limits.cpus, "
+                      "healthcheck.retries, networks.enable_ipv6, runtime, sysctls, the limit of "
+                      "restart, the options of tmpfs, volumes.read_only ", self.error(0) + " ")
 
     def test_a_cluster_has_up_to_32_nodes(self):
         self.project(web=once("read", stdin_open=True, deploy={"replicas": 32}))
@@ -55,12 +79,18 @@ class ProgramTest(ProjectTest):
         self.assertIn("1 to 32 nodes", self.error())
         self.nodes('run: "sleep 99"', hit("KILL", 32), count=32)
         self.assertIn("kill n32", self.trace())
+        self.project(web=once("sleep 4; false", scale=10))
+        self.error(1)
+        self.assertIn("n9 is web-9, n10 is web-10", self.sim("explain", "story.txtpb", codes=(1,)))
 
     def test_a_model_checks_the_service_that_has_its_port(self):
         self.project('model: "kv"', app=staying(), store=REDIS | {"expose": ["6379"]})
         self.said()
         self.said(hit("KILL", 2).replace("at_ms: 9", "at_ms: 1900"), codes=(1,))
         self.assertIn("lost write", self.text)
+        self.assertNotIn("may ask the wrong", self.text)
+        self.project('model: "kv"', app=staying(expose=["80"]), store=REDIS)
+        self.assertIn("none has the port 6379", self.error(1))
 
 
 class LifeTest(ProjectTest):
@@ -116,10 +146,37 @@ class LifeTest(ProjectTest):
         self.project(web=staying(f"sleep 4; ({crash}) || exit", restart="always"))
         self.assertIn("a process crashes", self.error(1))
 
+    def test_a_healthy_service_is_watched_after_its_restart(self):
+        self.project(web=staying("[ -e /was ] && sleep 2 && kill -SEGV $$; :>/was",
+                                 healthcheck={"test": ["CMD", "ls"], "interval": "100ms"}))
+        self.said(fault("KILL", 1900, more="duration_ms: 9000"), codes=(1,))
+        self.assertIn("a process crashes", self.text)
+
+    def test_a_slow_crash_loop_is_no_recovery(self):
+        self.project(web=staying("[ -e /was ] && sleep 4 && exit 1; :>/was", restart="always"))
+        self.said(hit("KILL"), "--set", "duration_ms=5800", codes=(1,))
+        self.assertIn("a healed node does not work again", self.text)
+
+    def test_healing_begins_no_second_chain_of_restarts(self):
+        self.project(web=staying("[ -e /was ] && exit 1; :>/was", restart="always"))
+        self.said(hit("KILL"), codes=(1,))
+        times = [int(at) for at in re.findall(r"(\d+)\.\d+ ms  n1 +starts", self.text)]
+        self.assertEqual({(later - at + 10) // 100 for at, later in zip(times[9:], times[10:])}, {5})
+
+    def test_a_start_period_gives_more_time(self):
+        script = "[ -e /was ] && sleep 45; :>/was; :>/t/up"
+        for more, code in ({}, 1), ({"start_period": "1m30s"}, 0):
+            self.project(web=staying(script, tmpfs=["/t"],
+                                     healthcheck={"test": ["CMD", "ls", "/t/up"]} | more))
+            self.said(hit("KILL"), codes=(code,))
+        self.project(web=staying(healthcheck={"test": ["CMD", "sleep", "15"]}))
+        self.assertIn("`healthcheck.timeout` gives it more time", self.error())
+
     def test_any_jsonl_file_has_assertions(self):
         line = json.dumps({"antithesis_assert": {"assert_type": "unreachable", "id": "no"}})
         self.project(web=staying(f"echo '{line}' >$ANTITHESIS_OUTPUT_DIR/own.jsonl"))
         self.assertIn("unreachable 'no' is reached", self.error(1))
+        self.assertRegex(self.sweep("1..2", code=1), r"(?s)no seeds were swept.*known: .assertion")
 
     def test_a_service_that_ignores_its_stop_signal_is_killed(self):
         self.project(web=once("echo up; trap 'echo no' USR1; while :; do sleep 0.2; done",
@@ -189,6 +246,26 @@ class NetworkTest(ProjectTest):
         self.assertEqual(self.said(),
                          ["127.1.0.2"] * 7 + ["127.1.0.1", "127.1.0.4", "127.0.0.9", "host"])
 
+    def test_a_name_means_the_nearest_service(self):
+        def asks(**keys):
+            return once("echo $HOSTNAME $(getent ahostsv4 db | while read a b c; do "
+                        "[ $b = STREAM ] && echo $a; done)", **keys)
+        self.project(a=staying(networks={"one": {"aliases": ["db"]}}),
+                     b=staying(networks={"two": {"aliases": ["db"]}}),
+                     c=asks(networks={"one": None}), d=asks(networks={"two": None}),
+                     e=asks(networks={"one": None}, links=["b:db"]),
+                     f=asks(networks={"one": None}, extra_hosts=["db=127.0.0.9"]))
+        self.assertCountEqual(self.said(),
+                              ["c 127.1.0.1", "d 127.1.0.2", "e 127.1.0.2", "f 127.0.0.9"])
+
+    def test_a_service_gets_an_address_of_its_network(self):
+        ranges = {"one": {"subnet": "127.7.0.0/16", "gateway": "127.7.0.2"},
+                  "two": {"subnet": "127.8.0.0/16", "ip_range": "127.8.5.0/24"}}
+        self.project(top={"networks": {n: {"ipam": {"config": [c]}} for n, c in ranges.items()}},
+                     **{n: once("getent ahostsv4 $HOSTNAME | (read a b; echo $a)",
+                                networks={n: None}) for n in ranges})
+        self.assertCountEqual(self.said(), ["127.7.0.3", "127.8.5.2"])
+
     def check_addresses(self, net, *prefix):
         self.project(a=REDIS | {"networks": {"n": {"ipv4_address": f"{net}.2"}}},
                      b=once(f"sleep 1; exec <>/dev/tcp/{net}.2/6379; echo client info >&0; cat"))
@@ -235,6 +312,11 @@ class VolumeTest(ProjectTest):
         self.assertEqual(self.said(hit("KILL")), ["x,x,rx,x,", "xx,xx,rxx,x,"])
         self.assertEqual(self.said(hit("CRASH loses: EVERYTHING"))[1], "xx,x,rx,x,")
         self.assertEqual((self.folder / "real/f").read_text(), "r")
+
+    def test_a_volume_in_memory_ends_with_its_only_service(self):
+        self.project(web=staying("printf x >>/v/f; cat /v/f; echo", volumes=[mount("v", "/v")]),
+                     top={"volumes": {"v": {"driver_opts": {"type": "tmpfs", "device": "tmpfs"}}}})
+        self.assertEqual(self.said(hit("KILL")), ["x", "x"])
 
     def test_services_share_files_at_their_own_paths(self):
         self.write("real/sub/f", "r")
@@ -286,6 +368,7 @@ class LoadingTest(ProjectTest):
         self.assertIn("Install Docker's compose plugin", self.sim(*run, env=env, codes=(3,)))
         self.project(web=staying())
         self.assertIn("read from compose.json", self.sim(*run, env=env))
+        self.assertIn("--env cannot change", self.sim(*run, "--env", "A=b", env=env))
 
     @unittest.skipUnless(shutil.which("docker-compose"), "it is not installed")
     def test_a_capsule_moves_and_has_no_variable_of_the_shell(self):

@@ -242,7 +242,7 @@ class ImageTest(ContainerTest):
                 (IMAGE + 'upgrade: "redis:9"', "docker save -o redis-9.tar"),
                 ('image: "empty.tar"', "has no VOLUME.*data:"),
                 ('image: "empty.tar" data: "/a"', "neither ENTRYPOINT nor CMD"),
-                ('image: "user.tar"', "USER needs 'nobody'"),
+                ('image: "user.tar"', "user needs 'nobody'"),
                 (IMAGE + 'probe: "python3"', "'python3' is not in the PATH of image.tar"),
                 (IMAGE + 'root: "."', "either `image` or `root`"),
                 ('root: "image.tar" run: "sh"', "no folder"),

@@ -97,6 +97,21 @@ class TemplateTest(ProjectTest):
                          store=REDIS | {"volumes": [mount("v", "/v", read_only=is_read_only)]})
             self.assertEqual(words in self.sweep("1..3", code=code), is_read_only)
 
+    def test_some_seeds_have_faults_for_a_driver_that_pauses_long(self):
+        self.harness({"main/singleton_driver_a": "ask ping; sleep 25\n"
+                                                 "for i in {1..99}; do ask ping || exit; sleep 0.1; "
+                                                 "done"}, "survives: KILL")
+        self.assertRegex(self.sweep("1..40", code=1), "(?s)a test command fails.*after healing")
+
+    def test_what_is_not_tested_is_named(self):
+        self.write("more/anytime_b", "#!/bin/sh\nsleep 9999").chmod(0o755)
+        self.harness({"main/serial_driver_a": "ask ping", "main/eventually_a": ":", "first_a": ":"},
+                     volumes=[mount("./more", "/opt/antithesis/test/v1/main")])
+        text = self.sweep("1..3")
+        self.assertIn("store serves others, but has test commands", text)
+        self.assertIn("1 test command never finished (main/anytime_b)", text)
+        self.assertIn("first_a is left out, because it is in no subdirectory", text)
+
     def test_a_driver_may_end_long_after_healing(self):
         self.harness({"main/singleton_driver_a": "ask ping; sleep 100"})
         self.assertIn("main/singleton_driver_a succeeds", self.seed(1))
@@ -116,7 +131,8 @@ class TemplateTest(ProjectTest):
         self.harness({"main/serial_driver_a": "ask ping; sleep 9999", "main/finally_a": ":",
                       "main/eventually_a": ":"})
         self.assertIn("'main/finally_a' never runs", self.sweep("1..2", code=4))
-        self.harness({"main/serial_driver_a": "ask ping", "main/eventually_a": "sleep 9999"},
+        self.harness({"main/serial_driver_a": "ask ping",
+                      "main/eventually_a": "echo harmless error; sleep 9999"},
                      "recovers_within_ms: 2000")
         self.assertIn("main/eventually_a: has not ended", self.seed(1, 1))
         self.said('operation { client: 0 at_us: 1 request: "driver main/other" }', codes=(2,))

@@ -55,7 +55,7 @@ uint32_t id_in(std::string_view text, std::string_view list) {
   const auto [end, error] = std::from_chars(text.begin(), text.end(), id);
   if (error == std::errc() && end == text.end()) return id;
   throw ImageError{
-      fmt::format("its USER needs {}, which is neither a number nor in {}", excerpt(text), list)};
+      fmt::format("its user needs {}, which is neither a number nor in {}", excerpt(text), list)};
 }
 
 }  // namespace

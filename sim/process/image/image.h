@@ -44,6 +44,7 @@ struct HealthCheck {
   std::vector<std::string> test{};  // begins with NONE, CMD or CMD-SHELL
   int64_t interval_ns = 0;          // 0 if it is not given
   int64_t timeout_ns = 0;
+  int64_t start_period_ns = 0;
 };
 
 // What a Dockerfile has set.

@@ -72,7 +72,8 @@ ImageConfig config_in(JsonField json) {
   const auto span = [&](const char* key) {
     return is_absent(health[key]) ? 0 : health[key].get_int64().value();
   };
-  config.health = {texts_in(health["Test"]), span("Interval"), span("Timeout")};
+  config.health = {texts_in(health["Test"]), span("Interval"), span("Timeout"),
+                   span("StartPeriod")};
   return config;
 }
 
@@ -284,7 +285,7 @@ int signal_named(const std::string& name) {
       if (strcasecmp(form.c_str(), name.c_str()) == 0) return signal;
     }
   }
-  throw ImageError{fmt::format("its STOPSIGNAL {} is no signal", excerpt(name))};
+  throw ImageError{fmt::format("its stop signal {} is no signal", excerpt(name))};
 }
 
 }  // namespace tally::sim

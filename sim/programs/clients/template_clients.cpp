@@ -33,6 +33,7 @@ class TemplateClients final : public ProgramClients {
   // The first commands begin in the first stage, so that the later ones can wait for them.
   void start() override {
     first_contact_count_ = contact_count();
+    first_send_count_ = send_count();
     clients_.start(programs_.setup.election_timeout * 2 / 5);
   }
   bool is_warming_up() const override {
@@ -53,6 +54,7 @@ class TemplateClients final : public ProgramClients {
 
   void on_healed() override {
     healed_at_ = programs_.now();
+    healed_send_count_ = send_count();
     waiting_.clear();
     has_met_faults_ |= programs_.faults.has_begun() && !running_.empty();
   }
@@ -117,6 +119,15 @@ class TemplateClients final : public ProgramClients {
     return count;
   }
 
+  uint64_t send_count() const {
+    uint64_t count = 0;
+    for (const auto& node : nodes_) {
+      if (programs_.setup.makes_work(node->number()))
+        count += node->program().recorder().send_count();
+    }
+    return count;
+  }
+
   void enqueue(const TemplateCommand* command, ClientSchedule::Lane* lane) {
     if (command == nullptr) return;
     waiting_.push_back({command, lane});
@@ -166,7 +177,7 @@ class TemplateClients final : public ProgramClients {
            "a test command fails",
            fmt::format("on n{}, {}", command.node + 1, errand.failure_text()),
            {},
-           errand.symptom()});
+           errand.is_too_slow() ? command.name + ": has not ended" : errand.symptom()});
     }
     has_killed_ = true;
     programs_.say(command.node, command.name + " is killed");
@@ -178,12 +189,16 @@ class TemplateClients final : public ProgramClients {
 
   void end_drivers() {
     stage_ = Stage::kLast;
+    if (programs_.faults.has_begun() &&
+        send_count() - healed_send_count_ > 4 * (healed_send_count_ - first_send_count_ + 1))
+      programs_.findings.remark(
+          "the drivers do most of their work after healing; --set duration_ms=N lets faults go on");
     for (const TemplateCommand* command : std::vector(running_)) {
       // Only an `eventually_` command can tell whether the system works after all.
       if (choice_.eventually == nullptr) {
         programs_.findings.doubt(fmt::format(
             "{} still runs {} ms after healing, so it or the system may hang. A test command must "
-            "exit; recovers_within_ms gives it more time",
+            "exit; recovers_within_ms in a cluster file gives it more time",
             command->name, (programs_.now() - healed_at_) / ms(1)));
       } else if (choice_.last != choice_.eventually) {
         programs_.findings.remark_once(
@@ -214,6 +229,8 @@ class TemplateClients final : public ProgramClients {
   VirtualTime healed_at_{};
   VirtualTime kills_at_{};
   uint64_t first_contact_count_ = 0;
+  uint64_t first_send_count_ = 0;
+  uint64_t healed_send_count_ = 0;
   bool has_driven_ = false;
   bool has_killed_ = false;
   bool has_met_faults_ = false;

@@ -55,6 +55,9 @@ struct Launch {
   std::shared_ptr<ServiceRules> service;        // null unless it comes from a compose project
 };
 
+// All names of each service, by the number of its node.
+using HostLines = std::map<size_t, std::string>;
+
 struct ClusterSetup {
   std::vector<Launch> nodes;
   // One for each client that any run can have. Empty for the built-in Redis client.
@@ -82,7 +85,8 @@ struct ClusterSetup {
   std::set<std::string> harmless_lacks;
   std::map<std::string, std::string> mounts;
   std::vector<std::string> node_names;
-  std::map<size_t, std::string> host_lines;  // all names of each service
+  HostLines host_lines;                        // for machines that are no services
+  std::map<size_t, HostLines> own_host_lines;  // for each service
   os::Addresses addresses;
   std::vector<TestTemplate> templates;
   ComposeRecord compose;                   // its `config` is there if the cluster has a project
@@ -93,6 +97,8 @@ struct ClusterSetup {
 
   // Clients are client0, client1 and so on.
   std::string host_name(size_t number) const;
+  // The names of a machine in the /etc/hosts of `asker`.
+  std::string host_line(size_t number, size_t asker) const;
   bool has_project() const { return compose.has_config(); }
   // Returns false if only the nodes themselves can cause work.
   bool has_workload() const { return test || client_count > 0; }
@@ -102,6 +108,8 @@ struct ClusterSetup {
   bool makes_work(size_t number) const;
   // Returns true if a project has such nodes, and only the network connects them with the others.
   bool needs_traffic() const;
+  // The longest `start_period` of a health check.
+  Duration start_period() const;
   // The time for each step of the set-up.
   Duration set_up_step_max() const;
   // Sets which files the machine has.

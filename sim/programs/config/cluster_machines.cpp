@@ -60,6 +60,10 @@ class MachineReader : public FieldReader {
 
   std::string ip_of(uint32_t number) const { return os::ip_text(setup_.addresses.ip_of(number)); }
 
+  bool has_no_model() const {
+    return file_.has_model() ? file_.model() == "none" : file_.has_test() || project_ != nullptr;
+  }
+
   void name_services() {
     for (const Replica& replica : project_->replicas()) {
       if (std::ranges::count(setup_.node_names, replica.name()) > 0)
@@ -86,7 +90,13 @@ class MachineReader : public FieldReader {
                                        : 1]
           .push_back(number);
     }
-    if (setup_.data_nodes.empty()) setup_.data_nodes = by_rank.begin()->second;
+    if (!setup_.data_nodes.empty()) return;
+    setup_.data_nodes = by_rank.begin()->second;
+    if (!by_rank.contains(0) && !has_client_program() && !has_no_model() && kinds_.size() > 1) {
+      warn("compose", fmt::format("the built-in client may ask the wrong services, because none "
+                                  "has the port {} in `expose` or `ports`",
+                                  file_.clients().redis_port()));
+    }
   }
 
   void read_name(size_t number) {
@@ -400,9 +410,7 @@ class MachineReader : public FieldReader {
         static_cast<uint16_t>(within("clients.redis_port", kind.redis_port(), 1, 65535));
     setup_.has_free_clients = kind.free();
     // Then the servers' own assertions and exits are all that is judged.
-    const bool has_no_model =
-        file_.has_model() ? file_.model() == "none" : file_.has_test() || project_ != nullptr;
-    if (!file_.has_clients() && has_no_model && file_.request().empty()) {
+    if (!file_.has_clients() && has_no_model() && file_.request().empty()) {
       setup_.has_free_clients = true;
       setup_.client_count = 0;
       return;

@@ -77,7 +77,10 @@ Datum config_in(const std::string& text) {
   return std::move(*config);
 }
 
-Datum saved_config(const std::string& path) {
+Datum saved_config(const std::string& path, const ComposeRecord& record,
+                   std::set<std::string>& warnings) {
+  if (!record.environment().empty())
+    warnings.insert("--env cannot change the saved output of compose");
   const CleanText text = read_cluster_text(path);
   if (!text.ok()) throw ProjectError{text.error};
   return config_in(text.text);
@@ -94,9 +97,7 @@ Datum find_config(const Project& project, const ComposeRecord& record,
   if (!text.ok()) throw ProjectError{text.error};
   // People can write JSON too, but compose always prints a name.
   if (const std::optional<Datum> saved = object_in(text.text); saved && saved->find("name")) {
-    if (!record.environment().empty())
-      warnings.insert("--env cannot change the saved output of compose");
-    return config_in(text.text);
+    return saved_config(project.path, record, warnings);
   }
   const std::optional<CommandOutput> asked = ask_compose(project, record);
   const std::set<std::string> said = messages_of_compose(asked ? asked->errors : "");
@@ -122,7 +123,7 @@ Datum find_config(const Project& project, const ComposeRecord& record,
   const std::string saved = fs::path(project.path).replace_extension(".json");
   if (saved != project.path && fs::exists(saved, ignored)) {
     warnings.insert(fmt::format("the project is read from {}, because {}", printable(saved), why));
-    return saved_config(saved);
+    return saved_config(saved, record, warnings);
   }
   throw ProjectError{
       fmt::format("{}. Install Docker's compose plugin, or conda-forge's docker-compose; no daemon "

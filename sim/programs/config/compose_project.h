@@ -26,6 +26,7 @@ struct ServiceMount {
   std::string subpath{};
   bool is_read_only = false;
   bool copies_image = false;
+  bool is_in_memory = false;  // a volume that lasts only while a container uses it
 };
 
 // What the main program and `post_start` have in common.
@@ -55,10 +56,12 @@ struct Service {
   std::map<std::string, uint32_t> file_modes;
   std::string host_name;
   std::string full_name;  // with its domain, if it has one
-  std::set<std::string> aliases;
-  std::map<std::string, std::string> links;  // the service for each alias
-  std::string extra_hosts;
+  std::set<std::string> names;
+  std::map<std::string, std::set<std::string>> networks;  // its names in each
+  std::map<std::string, std::string> links;               // the service for each alias
+  std::multimap<std::string, std::string> extra_hosts;    // addresses by name
   std::optional<uint32_t> address;
+  std::optional<uint32_t> first_address;  // of the first of its networks that has a subnet
   std::set<std::string> ports;
 };
 
@@ -77,7 +80,8 @@ struct Project {
   std::string folder;  // a whole path
   std::string name;
   std::vector<Service> services;
-  std::optional<uint32_t> subnet;
+  std::optional<uint32_t> first_address;  // of the first network that has a subnet
+  std::set<uint32_t> gateways;
 };
 
 // Tells by its name or its first character whether a file is no cluster file.

@@ -111,6 +111,9 @@ void add_health_check(const Service& service, const HealthCheck& of_image, Servi
     rules.first_probe_after = std::min(rules.first_probe_after, Duration(ns));
   if (const int64_t ns = own.timeout_ns > 0 ? own.timeout_ns : of_image.timeout_ns; ns > 0)
     rules.probe_time = Duration(ns);
+  const int64_t period_ns =
+      own.start_period_ns > 0 ? own.start_period_ns : of_image.start_period_ns;
+  rules.start_period = std::clamp<Duration>(Duration(period_ns), ms(0), std::chrono::hours(1));
 }
 
 Launch launch_of(const Replica& replica, const ImagePtr& image) try {
@@ -119,7 +122,9 @@ Launch launch_of(const Replica& replica, const ImagePtr& image) try {
   launch.service = std::make_shared<ServiceRules>(service.rules);
   ServiceRules& rules = *launch.service;
   const std::string host_name = service.host_name.empty() ? replica.name() : service.host_name;
-  rules.container = {host_name, service.extra_hosts, {}, service.file_modes};
+  rules.container = {host_name, "", {}, service.file_modes};
+  for (const auto& [name, address] : service.extra_hosts)
+    rules.container.extra_hosts += fmt::format("{} {}\n", address, name);
   launch.start = service_start(service, service.command, image, host_name);
   launch.start.arguments = main_command(service, image->config);
   for (const ServiceCommand& hook : service.post_start) {

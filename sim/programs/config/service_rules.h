@@ -27,6 +27,7 @@ struct ServiceRules {
   // Many checks would pass on the temporary server of an entry script, if Docker did not wait.
   Duration first_probe_after = ms(5000);
   Duration probe_time = ms(10'000);  // leaves time for further attempts after healing
+  Duration start_period{0};          // so much longer, it may take to become healthy
   int stop_signal = 0;
   Duration stop_time = ms(10'000);
   std::set<std::string> ports;

@@ -57,6 +57,7 @@ ContainerMount container_mount(const Project& project, const ServiceMount& mount
   if (mount.kind == ServiceMount::Kind::kTemporary) return {ContainerMount::Kind::kTemporary};
   const bool is_bind = mount.kind == ServiceMount::Kind::kBind;
   const auto [outermost, mount_count] = use_of(project, mount);
+  if (mount.is_in_memory && mount_count <= 1) return {ContainerMount::Kind::kTemporary};
   const std::string name = printable(is_bind && lies_within(mount.source, project.folder)
                                          ? "." + mount.source.substr(project.folder.size())
                                          : mount.source);

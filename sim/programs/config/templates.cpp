@@ -89,7 +89,13 @@ std::vector<TestTemplate> find_templates(ClusterSetup& setup) {
     if (!setup.nodes[node].service || setup.nodes[node].service->runs_once) continue;
     with_lone_machine(setup, setup.nodes[node], [&](const Machine& machine) {
       for (const auto& [name, mode] : machine.list_files(std::string(kTemplateFolder))) {
-        if (!name.starts_with("helper_")) add_commands(machine, node, name, setup, by_name[name]);
+        if (name.starts_with("helper_")) continue;
+        add_commands(machine, node, name, setup, by_name[name]);
+        if (ImageEntry{.mode = mode}.is_program()) {
+          setup.warnings.insert(
+              fmt::format("the test command {} is left out, because it is in no subdirectory of {}",
+                          printable(name), kTemplateFolder));
+        }
       }
     });
   }

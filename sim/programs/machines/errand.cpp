@@ -58,6 +58,7 @@ void Errand::on_line(std::string_view line) {
 void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
   if (attempt_) program_.machine().end_command(*attempt_);
   attempt_.reset();
+  is_too_slow_ = !exit;
   has_succeeded_ = exit && exit->code == 0 && exit->signal == 0;
   if (has_succeeded_) return programs_.say(program_.number(), rules_.name + " succeeds");
   const std::string how =

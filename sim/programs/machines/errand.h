@@ -31,6 +31,8 @@ class Errand {
   bool has_succeeded() const { return has_succeeded_; }
   bool is_over() const { return has_succeeded_ || (!rules_.is_repeated && failure_count_ > 0); }
   uint64_t failure_count() const { return failure_count_; }
+  // Returns true if the last attempt that has ended was killed for its time.
+  bool is_too_slow() const { return is_too_slow_; }
   // Says why it has not succeeded, such as "the probe exits with the code 1. Its output: ...".
   std::string failure_text() const;
   // The same in words that other runs share.
@@ -49,6 +51,7 @@ class Errand {
   std::optional<int> attempt_;  // see Machine::start_command()
   Time due_at_{};               // the end of the attempt, or the beginning of the next one
   bool has_succeeded_ = false;
+  bool is_too_slow_ = false;
   uint64_t failure_count_ = 0;
   std::deque<std::string> last_lines_;  // of the newest attempt
   std::string last_failure_;

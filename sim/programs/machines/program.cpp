@@ -53,9 +53,7 @@ MachineOptions Program::options(SimDisk* disk) {
                         .yield_points = launch_.yield_points};
   programs_.setup.give_files(launch_, chosen);
   for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
-    const auto& lines = programs_.setup.host_lines;
-    chosen.host_names.push_back(lines.contains(number) ? lines.at(number)
-                                                       : programs_.setup.host_name(number));
+    chosen.host_names.push_back(programs_.setup.host_line(number, number_));
   }
   chosen.addresses = programs_.setup.addresses;
   chosen.shared = programs_.shared_volumes;

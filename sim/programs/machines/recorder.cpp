@@ -12,6 +12,8 @@ void Recorder::on_connect(uint32_t to) {
   contacts_[to].last_at = programs_.now();
 }
 
+void Recorder::on_accept() { accepted_at_ = programs_.now(); }
+
 void Recorder::on_received(uint32_t from) {
   waiting_.insert(from);
   ++contacts_[from].read_count;

@@ -37,12 +37,12 @@ class Recorder final : public MachineObserver {
   uint64_t send_count() const { return send_count_; }
   // When it has last answered a client.
   std::optional<VirtualTime> answered_at() const { return answered_at_; }
-  // Returns true if it has ever accepted a connection from another machine.
-  bool has_accepted() const { return has_accepted_; }
+  // When it has last accepted a connection from another machine.
+  std::optional<VirtualTime> accepted_at() const { return accepted_at_; }
 
  private:
   void on_connect(uint32_t to) override;
-  void on_accept() override { has_accepted_ = true; }
+  void on_accept() override;
   void on_sent(uint32_t to, uint64_t bytes) override;
   void on_received(uint32_t from) override;
   void on_synced(uint64_t bytes) override;
@@ -54,7 +54,7 @@ class Recorder final : public MachineObserver {
   const uint32_t number_;
   std::map<uint32_t, Contact> contacts_;
   std::optional<VirtualTime> answered_at_;
-  bool has_accepted_ = false;
+  std::optional<VirtualTime> accepted_at_;
   uint64_t send_count_ = 0;
   std::set<uint32_t> waiting_;  // the machines that have sent something, and got nothing since
   std::map<uint32_t, uint64_t> sent_bytes_;  // by the receiving node

@@ -22,7 +22,8 @@ bool ProcessHost::is_up() const {
 void ProcessHost::check() {
   if (test_ || has_finished()) return;
   // A project may have no client that would miss a service, so its restart is watched for a while.
-  if (service_ && start_count() > 1) watched_until_ = programs_.now() + settling_time_left();
+  if (service_ && start_count() > 1 && !programs_.is_booting)
+    watched_until_ = life_.started_at + start_time();
   operator_.set_checking(program_.launch().probe || !is_up() ||
                          watching_time_left() > Duration(0) || failed_start_count_ > 0);
   if (operator_.is_checking()) run_soon();
@@ -59,6 +60,8 @@ std::string ProcessHost::complaint() const {
                        excerpt(program_.launch().ready_when), program_.last_words());
   } else {
     text = "is no working member: " + (probe ? probe->failure_text() : "its probe has not run");
+    if (service_ && probe && probe->is_too_slow())
+      text += ". `healthcheck.timeout` gives it more time";
   }
   if (!preparing_ && !is_stuck_in_replacement() && life_.phase != Phase::kAskedToStop)
     text += program_.advice_if_silent();
@@ -96,11 +99,17 @@ bool ProcessHost::is_stuck_in_replacement() const {
   return replacement_.last_setback() && settling_time_left() > Duration(0);
 }
 
+Duration ProcessHost::start_time() const {
+  return std::min(programs_.setup.starts_within, programs_.setup.recovers_within / 3);
+}
+
 // Without a probe, only time tells a start that works from one that will fail again.
 Duration ProcessHost::settling_time_left() const {
-  const ClusterSetup& setup = programs_.setup;
-  return life_.started_at + std::min(setup.starts_within, setup.recovers_within / 3) -
-         programs_.now();
+  // Docker counts a start as successful after this time.
+  constexpr Duration kServiceTime = ms(10'000);
+  const Duration of_service =
+      service_ ? std::min(kServiceTime, programs_.setup.recovers_within / 3) : Duration(0);
+  return std::max(start_time(), of_service) - age();
 }
 
 Duration ProcessHost::watching_time_left() const {
@@ -192,8 +201,10 @@ void ProcessHost::judge_exit() {
                                                      printable(programs_.setup.host_name(number())),
                                                      exit_text_)
                                        : "a server ends as may_exit allows, and is started again");
-    // `restart: always` may well repeat a job, but a job serves nobody.
-    const bool has_failed = exit->has_failed() || (service_ && program_.recorder().has_accepted());
+    // `restart: always` may well repeat a job. But a server that serves no more has failed.
+    const std::optional<VirtualTime> served_at = program_.recorder().accepted_at();
+    const bool has_failed =
+        exit->has_failed() || (service_ && served_at && *served_at < life_.started_at);
     failed_start_count_ =
         has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
     return;

@@ -242,7 +242,8 @@ Time ProcessHost::continue_operating() {
   Time next = operator_.run_actions(now());
   if (!operator_.is_checking() || !is_up()) return next;
   if (service_ && operator_.launch().probe) {
-    const Duration pause = life_.started_at + service_->rules().first_probe_after - programs_.now();
+    const Duration pause = std::max(service_->rules().first_probe_after - age(),
+                                    programs_.is_booting ? Duration(0) : watching_time_left());
     if (pause > Duration(0)) return std::min(next, now() + pause);
   }
   next = std::min(next, operator_.run_check(now(), now() + watching_time_left()));

@@ -168,6 +168,7 @@ class ProcessHost final : public Host {
   const char* exit_rule() const;
   bool judge_crash(const Ending& crash);
   bool is_stuck_in_replacement() const;
+  Duration start_time() const;
   Duration settling_time_left() const;
   Duration watching_time_left() const;
   void judge_exit();
@@ -180,7 +181,7 @@ class ProcessHost final : public Host {
   std::string exit_text_;
   uint64_t disk_count_ = 1;
   uint64_t failed_start_count_ = 0;  // in a row; only with `may_exit`
-  VirtualTime watched_until_{};      // without a probe, it cannot pass earlier
+  VirtualTime watched_until_{};      // a service cannot pass earlier
   bool has_been_up_ = false;
 
   Program program_;

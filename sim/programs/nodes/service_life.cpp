@@ -47,7 +47,7 @@ bool ServiceLife::has_succeeded() const {
 // Compose does not say whether a service is a job or a server, so this goes by what it has done.
 // Returns false if it is certainly a server.
 bool ServiceLife::judge_end_after_fault(Duration age) {
-  const bool has_served = program_.recorder().has_accepted();
+  const bool has_served = program_.recorder().accepted_at().has_value();
   const bool gives_up = age < std::min(longest_life_, programs_.setup.starts_within);
   if (has_been_healthy_ || (has_served && gives_up)) return false;
   const std::string name = printable(programs_.setup.host_name(program_.number()));

@@ -199,8 +199,10 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
                               drawer.one_of("workload.think_us_max", {100, 200, 400}));
     for (const StrategyRow& row : rows) row.strategy->tune(drawer, params);
     if (has_templates()) {
-      // Each start is costly, so a few are spread over the whole run.
-      params.set_duration_ms(params.duration_ms() + 4 * election_ms());
+      // Each start is costly, so a few are spread over the whole run. Some drivers take long to get
+      // to their work.
+      params.set_duration_ms(params.duration_ms() +
+                             election_ms() * drawer.one_of("overtime", {4, 4, 4, 4, 44}));
       workload.set_think_us_max(1000 * params.duration_ms() / drawer.one_of("starts", {2, 3, 6}));
     }
     if (faults.upgrade() > 0)
