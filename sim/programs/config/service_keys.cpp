@@ -31,7 +31,7 @@ constexpr std::string_view kIgnoredKeys =
 constexpr std::string_view kIgnoredValues =
     "cgroup=private ipc=private ipc=shareable isolation=default network_mode=bridge runtime=runc "
     "userns_mode=host";
-// Without these too, the simulator has room in its queues, no ICMP, and no IPv6 between machines.
+// The last parts of the names of sysctls that only tune or harden the network.
 constexpr std::string_view kHarmlessSysctls =
     "accept_redirects disable_ipv6 ip_local_port_range ip_unprivileged_port_start secure_redirects "
     "send_redirects somaxconn tcp_max_syn_backlog tcp_syncookies";
