@@ -161,7 +161,8 @@ class LifeTest(ProjectTest):
         self.project(web=staying("[ -e /was ] && exit 1; :>/was", restart="always"))
         self.said(hit("KILL"), codes=(1,))
         times = [int(at) for at in re.findall(r"(\d+)\.\d+ ms  n1 +starts", self.text)]
-        self.assertEqual({(later - at + 10) // 100 for at, later in zip(times[9:], times[10:])}, {5})
+        pauses = {later - at for at, later in zip(times[9:], times[10:])}
+        self.assertEqual({round(pause, -2) for pause in pauses}, {500})
 
     def test_a_start_period_gives_more_time(self):
         script = "[ -e /was ] && sleep 45; :>/was; :>/t/up"

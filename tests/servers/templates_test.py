@@ -98,9 +98,8 @@ class TemplateTest(ProjectTest):
             self.assertEqual(words in self.sweep("1..3", code=code), is_read_only)
 
     def test_some_seeds_have_faults_for_a_driver_that_pauses_long(self):
-        self.harness({"main/singleton_driver_a": "ask ping; sleep 25\n"
-                                                 "for i in {1..99}; do ask ping || exit; sleep 0.1; "
-                                                 "done"}, "survives: KILL")
+        work = "for i in {1..99}; do ask ping || exit; sleep 0.1; done"
+        self.harness({"main/singleton_driver_a": f"ask ping; sleep 25; {work}"}, "survives: KILL")
         self.assertRegex(self.sweep("1..40", code=1), "(?s)a test command fails.*after healing")
 
     def test_what_is_not_tested_is_named(self):
