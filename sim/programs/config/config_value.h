@@ -46,8 +46,8 @@ class ConfigValue {
 
  private:
   struct Uses {
-    std::set<const Datum*> read;
-    std::set<const Datum*> listed;
+    std::set<const Datum*> read;    // allow(address): never iterated
+    std::set<const Datum*> listed;  // allow(address): never iterated
   };
 
   ConfigValue(const Datum* datum, std::string path, std::shared_ptr<Uses> uses)
