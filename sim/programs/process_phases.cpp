@@ -131,7 +131,14 @@ void ProcessCluster::enter(Phase phase) {
       setup_machine_->on_setup_complete([this] { has_setup_said_complete_ = true; });
       setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
       break;
-    case Phase::kRejoin: deadline_ += setup.start_period(); [[fallthrough]];
+    case Phase::kRejoin:
+      // The others may depend on a service that is still starting.
+      for (const auto& node : nodes_) {
+        if (node->service() == nullptr || node->start_count() <= 1) continue;
+        deadline_ = std::max(deadline_,
+                             now + setup.recovers_within + node->service()->rules().start_period);
+      }
+      [[fallthrough]];
     case Phase::kJoin:
       setup_.reset();
       for (const auto& node : nodes_) node->check();
@@ -318,8 +325,9 @@ void ProcessCluster::on_deadline() {
         {Oracle::kLiveness,
          "a healed node does not work again",
          fmt::format("{} ms (recovers_within_ms{}) after the last fault, {}",
-                     (setup.recovers_within + setup.start_period()) / ms(1),
-                     setup.start_period() > ms(0) ? " and start_period" : "", why),
+                     (deadline_ - entered_at_) / ms(1),
+                     deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "",
+                     why),
          {},
          symptom});
   }

@@ -132,7 +132,7 @@ class LifeTest(ProjectTest):
             self.project(**services)
             self.assertRegex(self.error(1), r"web \(n.\) exits with the code 0.*never been health")
         self.project(web=once(":"))
-        self.assertIn("web has a health check or ports, but exits with 0", self.error(0))
+        self.assertIn("web has a health check, ports or clients, but exits", self.error(0))
         self.project(web=own, other=waiting | {"depends_on": after(web=DONE)})
         self.assertNotIn("but exits", self.error(0))
 
@@ -170,6 +170,9 @@ class LifeTest(ProjectTest):
             self.project(web=staying(script, tmpfs=["/t"],
                                      healthcheck={"test": ["CMD", "ls", "/t/up"]} | more))
             self.said(hit("KILL"), codes=(code,))
+        self.project(a=staying(script, tmpfs=["/t"], healthcheck={"test": ["CMD", "ls", "/t/up"]}),
+                     b=staying(healthcheck={"test": ["CMD", "ls"], "start_period": "1m30s"}))
+        self.said(hit("KILL"), codes=(1,))
         self.project(web=staying(healthcheck={"test": ["CMD", "sleep", "15"]}))
         self.assertIn("`healthcheck.timeout` gives it more time", self.error())
 
@@ -225,6 +228,10 @@ class ExitAfterFaultTest(ProjectTest):
             self.assertIn("a exits with 0 " + words, self.end(hit(kind), 4))
             self.project(a=once(script, restart="on-failure"), b=self.CLIENT)
             self.assertIn("counts as a finished job", self.end(hit(kind), 0))
+
+    def test_a_server_that_ends_without_a_fault_is_named(self):
+        self.project(a=once(f"({self.SERVE}) & sleep 2"), b=self.CLIENT)
+        self.assertIn("a has a health check, ports or clients, but exits", self.end("", 0))
 
     def test_a_job_may_begin_again_and_finish(self):
         for script, fields in ("sleep 1.5", "starts_within_ms: 1000"), (COMPLETE + "; sleep 1", ""):

@@ -69,9 +69,11 @@ bool ServiceLife::finish(Duration age) {
     if (rules_.must_get_healthy && !has_been_healthy_) return false;
     if (programs_.faults.has_begun()) {
       if (!judge_end_after_fault(age)) return false;
-    } else if (program_.launch().probe || !rules_.ports.empty()) {
-      programs_.findings.remark(printable(programs_.setup.host_name(program_.number())) +
-                                " has a health check or ports, but exits with 0 and is finished");
+    } else if (program_.launch().probe || !rules_.ports.empty() ||
+               program_.recorder().accepted_at()) {
+      programs_.findings.remark(
+          printable(programs_.setup.host_name(program_.number())) +
+          " has a health check, ports or clients, but exits with 0 and is finished");
     }
   }
   state_ = State::kFinished;
