@@ -24,22 +24,15 @@ import urllib.request
 from isolation import SmallDisk, Wires
 from power_loss import forget, has_unsynced
 
+# This also lets the scripts of this folder import the harness, after this module.
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from testing import Failure, TooSlow  # noqa: E402
+
 SHORT_TIMEOUTS = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # All nodes share one disk. While one fills a log file of the default size, the syncs of the others
 # can take longer than a short election timeout, and their leader steps down.
 SMALL_FILES = ("--segment-bytes", "4194304")
 FAST = (*SHORT_TIMEOUTS, *SMALL_FILES)
-
-
-class Failure(Exception):
-    """An exception whose text explains why a test has failed."""
-
-
-class TooSlow(Failure):
-    """Something took longer than it may. The reason can also be another program that keeps the
-    computer busy. So run_tests() repeats the test, and reports a failure only if the test is too
-    slow three times in a row.
-    """
 
 
 def expect(condition, message):
@@ -385,45 +378,3 @@ class Cluster:
                 return nodes
             time.sleep(0.1)
         raise Failure(f"the nodes do not become equal: {nodes}")
-
-
-def run_tests(binaries, names, processes=1):
-    """Runs all functions whose names begin with test_, or only those that the command line
-    names. Stops after the first failure. Returns the exit code. Repeats a test that was too slow
-    (see TooSlow).
-
-    If there are several processes, each of them runs a part of the tests, and all parts run at the
-    same time. This saves time if the tests mostly wait.
-    """
-    if not (binaries / "tallyd").exists():
-        print(f"{binaries}/tallyd is not built")
-        return 1
-    wanted = sys.argv[1:]
-    for name in wanted:
-        if name not in names:
-            print(f"there is no {name}")
-            return 2
-    tests = {name: test for name, test in names.items() if name.startswith("test_")}
-    if not wanted and processes > 1:
-        command = [sys.executable, "-B", sys.argv[0]]
-        running = [subprocess.Popen([*command, *list(tests)[part::processes]])
-                   for part in range(processes)]
-        return max(each.wait() for each in running)
-    for name, test in tests.items():
-        if wanted and name not in wanted:
-            continue
-        for tries_left in (2, 1, 0):
-            began = time.monotonic()
-            try:
-                test()
-                break
-            except Failure as failure:
-                if tries_left == 0 or not isinstance(failure, TooSlow):
-                    print(f"FAILED {name}: {failure}")
-                    return 1
-                print(f"too slow, so it is repeated: {name}: {failure}", flush=True)
-            except Exception as error:
-                print(f"FAILED {name}: {error!r}", flush=True)
-                raise
-        print(f"ok {name} ({time.monotonic() - began:.1f} s)", flush=True)
-    return 0
