@@ -14,8 +14,10 @@ import tempfile
 import textwrap
 import unittest
 
+import testing
+
 TOP = pathlib.Path(__file__).resolve().parent.parent
-BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).parent
+BUILD = testing.BUILD
 WORKFLOW = (TOP / "examples/ci/tally.yml").read_text("utf-8")
 NOBODY = 65534
 
@@ -26,6 +28,7 @@ def output_of(*command: object) -> str:
 
 @unittest.skipIf("TALLY_SANITIZE" in os.environ, "only release builds are packed")
 @unittest.skipUnless(platform.machine() == "x86_64", "real programs need x86-64")
+@testing.needs("patchelf")
 class Archive(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
@@ -68,10 +71,11 @@ class Archive(unittest.TestCase):
         self.assertIn(self.unpacked / "docs/guides/servers.md", links)
         self.assertEqual([link for link in links if not link.exists()], [])
 
-    @unittest.skipUnless(shutil.which("dpkg-query"), "the licences come from Debian's packages")
+    @testing.needs("dpkg-query")
     def test_it_has_the_licence_of_glibc(self) -> None:
         self.assertLessEqual({"libc6", "LGPL-2.1"}, set(os.listdir(self.unpacked / "lib/licences")))
 
+    @testing.needs("curl", "redis-server")
     def run_workflow(self, files: pathlib.Path, seeds: str = "4") -> tuple[bool, pathlib.Path]:
         """Does what a runner does, in a repository with these files. Returns whether the job has
         passed, and the runner's folder."""
@@ -122,4 +126,4 @@ class Archive(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

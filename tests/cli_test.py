@@ -6,7 +6,7 @@ commands must lead to the same run.
 The last tests check the plans of tallyctl for changes of the members, and the error messages of all
 programs after a mistake on the command line.
 
-TALLY_BIN_DIR names the directory of the programs. The tests must run at the top of the source tree.
+TALLY_BIN_DIR names the directory of the programs.
 """
 
 import contextlib
@@ -31,8 +31,9 @@ import unittest.mock
 sys.path.insert(0, str(pathlib.Path(__file__).parent / "cluster"))
 from cluster import Cluster, wait_for  # noqa: E402
 from servers.wrapping import unwrapped  # noqa: E402
+import testing  # noqa: E402
 
-BIN = pathlib.Path(os.environ.get("TALLY_BIN_DIR", "build/release/bin"))
+BIN = testing.BIN
 TALLYSIM = str(BIN / "tallysim")
 
 OK, VIOLATION, USAGE, ENVIRONMENT, UNDECIDED = range(5)
@@ -1158,6 +1159,4 @@ class MistakesTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if not os.access(TALLYSIM, os.X_OK):
-        sys.exit(f"no program {TALLYSIM}: build first, or set TALLY_BIN_DIR")
-    unittest.main()
+    testing.main()

@@ -3,18 +3,19 @@
 
 import os
 import shlex
-import shutil
 import sys
 import unittest
 
 from pages_test import STEP, TOP, blocks, matches, run_in_one_shell
+import testing
 
 ELSEWHERE = """mkdir other && cp -r app cluster.txtpb images.tar found/*.capsule other
 rm cluster.txtpb && cd other && set -- *.capsule
 PATH=${PATH%%:*} tallysim replay $1 | grep -c 'has changed\\|^FAILED'"""
 
 
-@unittest.skipUnless(shutil.which("docker-compose"), "it is not installed")
+@testing.needs("docker-compose", "redis-server", "/usr/lib/postgresql/15", "python:psycopg2",
+               "python:redis")
 class ComposePageTest(unittest.TestCase):
     def test_the_page_shows_real_output(self) -> None:
         page = (TOP / "docs/guides/compose.md").read_text("utf-8")
@@ -32,4 +33,4 @@ class ComposePageTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -12,8 +12,10 @@ import sys
 import tempfile
 import unittest
 
+import testing
+
 TOP = pathlib.Path(__file__).resolve().parents[1]
-BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve().parent
+BUILD = testing.BUILD
 CHECKS = "tools/dev/checks.sh"
 # Each step says its name, and fails in its middle if the variable FAILS has this name.
 STEPS = """
@@ -35,7 +37,7 @@ TEST(Bad, Fails) { FAIL() << "a wrong sum"; }
 TEST(Bad, Crashes) { abort(); }
 TEST(Bad, Exits) { exit(0); }
 TEST(Bad, Hangs) { pause(); }
-TEST(Bad, Skips) { GTEST_SKIP(); }
+TEST(Bad, Skips) { GTEST_SKIP() << "no sun"; }
 TEST(Bad, Passes) { printf("no end of line"); }
 TEST(Late, Fails) { atexit([] { _exit(23); }); }
 using Other = testing::TestWithParam<int>;
@@ -43,19 +45,18 @@ TEST_P(Other, Bad) { FAIL(); }
 INSTANTIATE_TEST_SUITE_P(Some, Other, testing::Values(7));
 """
 SCRIPTS = {
-    "methods": """import unittest
+    "methods": """import testing, unittest
 class Some(unittest.TestCase):
     def test_good(self): print("ran methods.good")
     def test_good_too(self): print("ran methods.good_too")
     def test_bad(self): self.fail()
-unittest.main()
+testing.main()
 """,
-    "functions": f"""import pathlib, sys
-sys.path.append({str(TOP / "tests/cluster")!r})
-from cluster import run_tests
+    "functions": """import testing
 def test_good(): print("ran functions.good")
 def test_other(): print("ran functions.other")
-sys.exit(run_tests(pathlib.Path({str(BUILD / "bin")!r}), globals()))
+def test_skips(): testing.skip("no moon")
+testing.main()
 """}
 
 
@@ -64,7 +65,8 @@ class DevTest(unittest.TestCase):
         self.home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         for folder in "tools/dev", "build/release", "tests":
             (self.home / folder).mkdir(parents=True)
-        for name in "dev", CHECKS, "tools/dev/run_tests.py", "tools/dev/suite.py":
+        for name in ("dev", CHECKS, "tools/dev/run_tests.py", "tools/dev/suite.py",
+                     "tests/testing.py"):
             shutil.copy(TOP / name, self.home / name)
         self.append(CHECKS, NO_INSTALLATION)
 
@@ -126,6 +128,7 @@ class Names(DevTest):
         for name, command in tests.items():
             self.append("build/release/CTestTestfile.cmake", f"""add_test({name} {command})
                 set_tests_properties({name} PROPERTIES WORKING_DIRECTORY {self.home}
+                                     LABELS "any;{"good" if "Suite" in name else "mixed"}"
                                      TIMEOUT {3 if name == "Bad.Hangs" else 100})\n""")
 
     def logged(self, pattern):
@@ -135,6 +138,7 @@ class Names(DevTest):
         for name, code, wanted in (
                 ("Suite.Good", 0, ["Suite.Good"]),
                 ("Suite", 0, ["Suite.Good", "Suite.SharesItsProcess"]),
+                ("good", 0, ["Suite.Good", "Suite.SharesItsProcess"]),
                 ("Other.Bad", 1, ["Some/Other.Bad/0"]), ("methods", 1, ["methods"]),
                 ("functions_test.py", 0, ["functions"]),
                 ("./tests/functions_test.py", 0, ["functions"])):
@@ -149,6 +153,13 @@ class Names(DevTest):
             self.assertEqual(self.logged(r"ran (\S+)"), wanted)
         self.assertIn("0 passed, 1 failed", self.dev("test", "test_bad", code=1))
 
+    def test_skips_are_counted_and_explained(self):
+        for name, reason, count in (
+                ("functions", "functions.test_skips: no moon", "1 passed, 0 failed"),
+                ("test_skips", "functions.test_skips: no moon", "0 passed, 0 failed, 1 skipped"),
+                ("Bad.Skips", "Bad.Skips: no sun", "0 passed, 0 failed, 1 skipped")):
+            self.assertEqual(self.dev("test", name).splitlines()[-2:], [f"skipped {reason}", count])
+
     def test_unknown_names_and_flags_are_refused(self):
         self.assertRegex(self.dev("test", "Suite.Goo", code=2), "called 'Suite.Goo'.*Suite.Good")
         for words in ["--al"], [""], ["Suite", "methods"]:
@@ -162,7 +173,7 @@ class Names(DevTest):
         for words in "a wrong sum", "Aborted", "time limit", "exit code 23", "of 13 tests after":
             self.assertIn(words, said)
         self.assertNotIn("Suite.Good", said)
-        self.assertRegex(said, r"\nmethods: FAIL: test_bad .*\nmethods: Assertion.*\nto repeat")
+        self.assertRegex(said, r"\nmethods: FAILED Some.test_bad .*: Assertion.*\nto repeat")
         self.assertEqual(said.splitlines()[-1], "4 passed, 8 failed, 1 skipped")
 
 
@@ -202,4 +213,4 @@ class Steps(DevTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

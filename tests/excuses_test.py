@@ -2,14 +2,15 @@
 """Tests that traces and summaries say which faults have really happened."""
 
 import json
-import os
 import pathlib
 import re
 import subprocess
 import tempfile
 import unittest
 
-TALLYSIM = pathlib.Path(os.environ["TALLY_BIN_DIR"]) / "tallysim"
+import testing
+
+TALLYSIM = testing.BIN / "tallysim"
 WIPE_ALL = "kind: WIPE target { node: 1 } target { node: 2 } target { node: 3 } duration_ms: 100"
 
 
@@ -61,4 +62,4 @@ class ExcusesTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -9,9 +9,11 @@ import sys
 import unittest
 
 from pages_test import STEP, TOP, blocks, matches, run_in_one_shell
+import testing
 
 
 @unittest.skipUnless(platform.machine() == "x86_64", "cluster files need x86-64")
+@testing.needs("redis-server")
 class ImagesPageTest(unittest.TestCase):
     def test_the_page_shows_real_output(self) -> None:
         page = (TOP / "docs/guides/images.md").read_text("utf-8")
@@ -30,4 +32,4 @@ class ImagesPageTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

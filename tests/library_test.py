@@ -25,11 +25,12 @@ from servers.wrapping import unwrapped
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
 from cluster import free_ports, wait_for  # noqa: E402
+import testing  # noqa: E402
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 EXAMPLE = TOP / "examples" / "locks"
 OTHER_SYSTEM = TOP / "examples" / "single"
-BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).parent
+BUILD = testing.BUILD
 os.environ.update(compiler_cache())
 
 # A program that uses only Tally::core.
@@ -106,6 +107,8 @@ class LibraryTest(unittest.TestCase):
     def setUpClass(cls):
         cls.home = pathlib.Path(tempfile.mkdtemp(prefix="tally-library-"))
         cls.addClassCleanup(shutil.rmtree, cls.home, ignore_errors=True)
+        cls.data = pathlib.Path(
+            cls.enterClassContext(tempfile.TemporaryDirectory(dir=testing.data_folder)))
         cls.prefix = cls.home / "prefix"
         run("cmake", "--install", BUILD, "--prefix", cls.prefix)
         cls.example = cls.home / "locks"
@@ -163,7 +166,7 @@ class LibraryTest(unittest.TestCase):
     def test_the_lock_example_runs_as_a_real_node(self):
         address = f"1=127.0.0.1:{free_ports(1)[0]}"
         node = subprocess.Popen([self.original / "lockd", "--id", "1", "--data",
-                                 self.home / "data", "--peers", address, "--bootstrap"],
+                                 self.data / "data", "--peers", address, "--bootstrap"],
                                 stderr=subprocess.DEVNULL)
         try:
             tallyctl = [self.prefix / "bin" / "tallyctl", "--peers", address]
@@ -183,7 +186,7 @@ class LibraryTest(unittest.TestCase):
             node.terminate()
             self.assertEqual(node.wait(), 0)
         refused = subprocess.run([self.prefix / "bin" / "tallyd", "--id", "1", "--data",
-                                  self.home / "data", "--peers", address], text=True,
+                                  self.data / "data", "--peers", address], text=True,
                                  capture_output=True, check=False, timeout=30)
         self.assertIn("contains locks, but this node was started to store counters", refused.stderr)
 
@@ -222,7 +225,7 @@ class LibraryTest(unittest.TestCase):
             return process
 
         def start_node():
-            return start(self.original / "lockd", "--id", "1", "--data", self.home / "restart",
+            return start(self.original / "lockd", "--id", "1", "--data", self.data / "restart",
                          "--peers", address, "--bootstrap", stderr=subprocess.DEVNULL)
 
         client = start(lockctl, address, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
@@ -302,7 +305,7 @@ class LibraryTest(unittest.TestCase):
 
         def start(program, node, *more):
             process = self.enterContext(subprocess.Popen(
-                [program, "--id", str(node), "--data", self.home / f"mixed{node}", "--peers", peers,
+                [program, "--id", str(node), "--data", self.data / f"mixed{node}", "--peers", peers,
                  "--bootstrap", *more], stderr=subprocess.DEVNULL))
             self.addCleanup(process.kill)
 
@@ -318,7 +321,7 @@ class LibraryTest(unittest.TestCase):
     def test_a_state_machine_needs_a_name(self):
         self.edit_example("locks.h", 'return "locks";', 'return "";')
         run("timeout", 30, *self.build("lockd"), "--id", "1", "--data",
-            self.home / "nameless", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
+            self.data / "nameless", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
             code=2)
 
     def test_the_simulator_compares_refused_queries_with_the_model(self):
@@ -337,7 +340,7 @@ class LibraryTest(unittest.TestCase):
         self.addCleanup(source.write_text, source.read_text(encoding="utf-8"), encoding="utf-8")
         source.write_text(LISTENING_SERVER, encoding="utf-8")
         run("timeout", 30, *self.build("lockd"), "--id", "1", "--data",
-            self.home / "listener", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
+            self.data / "listener", "--peers", f"1=127.0.0.1:{free_ports(1)[0]}", "--bootstrap",
             code=42)
 
     def test_a_python_state_machine_passes_a_sweep(self):
@@ -380,7 +383,7 @@ class LibraryTest(unittest.TestCase):
         address = f"1=127.0.0.1:{free_ports(1)[0]}"
         environment = dict(os.environ, TALLY_LIBRARY=str(self.prefix / "lib" / "libtally.so"))
         with subprocess.Popen([sys.executable, script, "serve", "--id", "1", "--data",
-                               self.home / name, "--peers", address, "--bootstrap"],
+                               self.data / name, "--peers", address, "--bootstrap"],
                               env=environment, stderr=subprocess.DEVNULL) as node:
             try:
                 yield node, [self.prefix / "bin" / "tallyctl", "--timeout-ms", "30000", "--peers",
@@ -392,8 +395,8 @@ class LibraryTest(unittest.TestCase):
         with self.python_node("lost", "import", "import") as (_, tallyctl):
             run(*tallyctl, "execute", "take door ann 600000")
             run(*tallyctl, "snapshot")
-        (self.home / "lost" / "NODE").unlink()
-        run(*tallyctl, "unsafe-recover", self.home / "lost", "--accept-data-loss")
+        (self.data / "lost" / "NODE").unlink()
+        run(*tallyctl, "unsafe-recover", self.data / "lost", "--accept-data-loss")
         with self.python_node("lost", "import", "import") as (_, tallyctl):
             self.assertEqual(run(*tallyctl, "query", "door"), "ann\n")
 
@@ -539,4 +542,4 @@ class PageTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

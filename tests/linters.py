@@ -12,6 +12,8 @@ import sys
 import tempfile
 import unittest
 
+import testing
+
 TOP = pathlib.Path(__file__).resolve().parents[1]
 LINTER = ("tools/dev/lint.py", "tools/dev/lint_exempt.txt", "tools/dev/tally_commit.h.in",
           ".clang-tidy", ".flake8", ".eslintrc.json")
@@ -20,6 +22,7 @@ CLASHING = {f"core/{name}.cpp": "namespace {\nint same = 1;\n}\n" for name in "a
 INFINITE_LOOP = "inline void spin() {\n  int i = 0;\n  while (i < 9) {\n  }\n}\n"
 
 
+@testing.needs("clang-tidy", "flake8", "mypy", "eslint", "shellcheck")
 class Linters(unittest.TestCase):
     def setUp(self):
         self.home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -94,4 +97,4 @@ class Linters(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -9,6 +9,8 @@ import pathlib
 import re
 import unittest
 
+import testing
+
 TOP = pathlib.Path(__file__).resolve().parent.parent
 # Comments and character literals are matched too, so that a quote in them starts no string.
 TOKEN = re.compile(r'''//.*|'\\?.'|((?:"(?:[^"\\\n]|\\.)*"\s*)+)''')
@@ -40,4 +42,4 @@ class MessagesTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -13,6 +13,7 @@ TOP = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(TOP / "tools" / "dev"))
 import mutants_draw  # noqa: E402
 import mutants_raft  # noqa: E402
+import testing  # noqa: E402
 
 
 def mutants_of(text):
@@ -125,4 +126,4 @@ class Judging(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -6,7 +6,6 @@ without the checkout, and removes them.
 import os
 import pathlib
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -16,13 +15,14 @@ import unittest
 TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "tests" / "cluster"))
 from cluster import free_ports  # noqa: E402
+import testing  # noqa: E402
 
-BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).parent
+BUILD = testing.BUILD
 PROGRAMS = ("tallyd", "tallyctl", "tallysim", "tallycerts")
 
 
 @unittest.skipIf("TALLY_SANITIZE" in os.environ, "sanitizer builds have no libtally.so")
-@unittest.skipUnless(shutil.which("dpkg"), "this is no Debian system")
+@testing.needs("dpkg", "dpkg-shlibdeps", *(["git"] if (TOP / ".git").exists() else []))
 class Packages(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -100,7 +100,9 @@ class Packages(unittest.TestCase):
     def test_the_user_of_the_unit_exists(self):
         self.assertRegex((self.root / "etc/passwd").read_text(), "^tally:")
 
-    @unittest.skipUnless(shutil.which("systemd-analyze"), "`./dev check --full` installs systemd")
+    @unittest.skipUnless("TALLY_LINTIAN" in os.environ or testing.installed("systemd-analyze"),
+                         "`./dev check --full` installs systemd")
+    @testing.needs("systemd-analyze")
     def test_systemd_accepts_the_unit(self):
         unit = self.home / "tallyd.service"
         text = (self.root / "lib/systemd/system/tallyd.service").read_text()
@@ -109,6 +111,7 @@ class Packages(unittest.TestCase):
         self.assertNotIn("tallyd.service", said)
 
     @unittest.skipUnless("TALLY_LINTIAN" in os.environ, "slow, so left to `./dev check --full`")
+    @testing.needs("lintian")
     def test_lintian_misses_only_a_licence_and_a_maintainer(self):
         # Only this test leaves the packages uncompressed.
         self.call("lintian", "--no-cfg", "--fail-on", "error,warning", "--suppress-tags",
@@ -159,4 +162,4 @@ class Packages(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

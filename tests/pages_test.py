@@ -21,10 +21,12 @@ import signal
 import subprocess
 import sys
 import tempfile
+import unittest
 
 TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "tests" / "cluster"))
 from cluster import free_ports  # noqa: E402
+import testing  # noqa: E402
 
 FENCE = re.compile(r"^```([^\n]*)\n(.*?)^```$", re.S | re.M)
 # A command goes on after a backslash, and through a here-document.
@@ -35,6 +37,9 @@ SOURCE_PATH = re.compile(r"`((?:core|storage|net|sim|tools|tests|lib|bench|examp
                          r"/[\w/.-]+)`")
 # The first alternative skips the addresses of other projects' manuals.
 MANUAL_PATH = re.compile(r"https?://\S+|\b(docs/[\w/-]+\.\w+)(?:#([\w-]+))?")
+# The programs in examples that the build does not need.
+TOOL = re.compile(r"\b(?:redis-server|redis-cli|curl|go(?= test))\b")
+NAMED_PAGES = [word for word in sys.argv[1:] if word.endswith(".md")]
 README_LINES_MAX = 140
 SEPARATOR = "--- exit code "
 # The verbs of ./dev without their builds. `listening` waits for the nodes that were just started.
@@ -55,7 +60,7 @@ listening() {{
 
 def all_files(pattern):
     folders = [path for path in TOP.iterdir() if path.is_dir() and path.name[0] != "."
-               and path.name != "build"]
+               and not testing.is_build_folder(path)]
     paths = [*TOP.glob(pattern), *(path for one in folders for path in one.rglob(pattern))]
     return sorted(path for path in paths if path.is_file() and path.suffix != ".pyc")
 
@@ -175,13 +180,15 @@ def steps_of(page):
 
 def run_in_one_shell(steps, seconds=240):
     """Returns the stdout and the exit code of each command, and all of stderr."""
+    testing.require(*sorted({tool for command, _ in steps for tool in TOOL.findall(command)}))
     script = PRELUDE
     for command, _ in steps:
         script += f"{command}\nprintf '\\n{SEPARATOR}%s\\n' $?\n"
         if command.endswith("&"):
             script += "".join(f"listening {port}\n"
                               for port in re.findall(r"-listen (?:\S+:)?(\d+)", command))
-    with tempfile.TemporaryDirectory() as name:
+    within = testing.data_folder if "tallyd --id" in script else None
+    with tempfile.TemporaryDirectory(dir=within) as name:
         directory = pathlib.Path(name)
         (directory / "work").mkdir()
         with (open(directory / "out", "wb") as out, open(directory / "err", "wb") as err,
@@ -200,8 +207,8 @@ def run_in_one_shell(steps, seconds=240):
 def failed_examples(page):
     steps = steps_of(page)
     has_programs = any(re.search(r"tallysim .*(--cluster| -- )", command) for command, _ in steps)
-    if not steps or (has_programs and platform.machine() != "x86_64"):
-        return
+    if has_programs and platform.machine() != "x86_64":
+        testing.skip("real programs need x86-64")
     results, errors = run_in_one_shell(steps)
     results += [("", "a timeout")] * (len(steps) - len(results))
     for (command, expected), (printed, code) in zip(steps, results):
@@ -227,27 +234,36 @@ def test_the_checks_can_fail():
             assert list(check(page)), text
 
 
-def main():
-    os.environ["PATH"] = os.environ["TALLY_BIN_DIR"] + os.pathsep + os.environ["PATH"]
+def test_alerts_refer_to_headings_that_exist():
+    assert not (dead := list(dead_references_of_alerts())), f"alerts.yml refers in vain to {dead}"
+
+
+class Pages(unittest.TestCase):
+    def setUp(self):
+        self.pages = [TOP / name for name in NAMED_PAGES] or all_files("*.md")
+
+    def check(self, failures_of, pages):
+        for page in pages:
+            with self.subTest(str(page.relative_to(TOP))):
+                if failures := list(failures_of(page)):
+                    self.fail("\n".join(failures))
+
+    def test_links_lead_somewhere(self):
+        self.check(dead_links, self.pages)
+
+    def test_commands_and_flags_exist(self):
+        self.check(unknown_words, self.pages)
+
+    def test_examples_print_what_they_show(self):
+        self.check(failed_examples, filter(steps_of, self.pages))
+
+
+def setUpModule():
+    os.environ["PATH"] = str(testing.BIN) + os.pathsep + os.environ["PATH"]
     for name in "TALLY_PEERS", "TALLY_TLS", "TALLY_IDENTITY":
         os.environ.pop(name, None)
-    test_the_checks_can_fail()
-    test_each_field_of_a_cluster_file_has_a_valid_example()
-    assert not (dead := list(dead_references_of_alerts())), f"alerts.yml refers in vain to {dead}"
-    pages = [TOP / name for name in sys.argv[1:]] or all_files("*.md")
-    failures = 0
-    for page in pages:
-        for check in dead_links, unknown_words, failed_examples:
-            for failure in check(page):
-                failures += 1
-                print(f"{page.relative_to(TOP)}: {failure}", flush=True)
-    print(f"{len(pages)} pages, {failures} failures")
-    if not sys.argv[1:]:
-        test_all_files_name_only_pages_that_exist()
-        test_the_index_lists_every_page()
-        test_the_readme_is_short()
-    return 1 if failures else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    names = [word for word in sys.argv[1:] if word not in NAMED_PAGES]
+    testing.main(arguments=names or (["Pages"] if NAMED_PAGES else []))

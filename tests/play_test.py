@@ -4,7 +4,6 @@
 import json
 import pathlib
 import re
-import shutil
 import subprocess
 import tempfile
 import time
@@ -13,6 +12,7 @@ import urllib.error
 import urllib.request
 
 from report_test import TALLYSIM, Browser, tallysim
+import testing
 
 # A scenario in which all nodes are down from the start. Nothing is committed, so the run has tested
 # nothing, and its verdict is "vacuous". Without the fault, the verdict is "ok".
@@ -97,7 +97,7 @@ class Server(DebuggerTest):
         self.assertEqual(odds["failed"], 0)
 
 
-@unittest.skipUnless(shutil.which("chromedriver"), "needs Debian's package chromium-driver")
+@testing.needs("chromedriver")
 class Page(DebuggerTest):
     @classmethod
     def setUpClass(cls):
@@ -227,4 +227,4 @@ class Page(DebuggerTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -18,7 +18,9 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-TALLYSIM = pathlib.Path(os.environ.get("TALLY_BIN_DIR", "build/release/bin")) / "tallysim"
+import testing
+
+TALLYSIM = testing.BIN / "tallysim"
 # A run with an election, a partition and a second leader. It fails on purpose: it needs more than
 # the 4000 events that are allowed here, so the simulator reports the violation `hang`.
 RUN = ["--scenario", "leader-isolated-with-uncommitted-tail", "--set", "event_count_max=4000"]
@@ -288,7 +290,7 @@ class Formats(unittest.TestCase):
                 self.assertNotRegex(text, "[#;<>]")
 
 
-@unittest.skipUnless(shutil.which("chromedriver"), "needs Debian's package chromium-driver")
+@testing.needs("chromedriver")
 class Page(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -518,4 +520,4 @@ class Page(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,12 +2,13 @@
 """Runs the shrunken failures in tests/scenarios, which must all pass, and sweeps those in
 tests/scenarios/strain, whose expectations must hold with every seed."""
 
-import os
 import pathlib
 import subprocess
 import unittest
 
-TALLYSIM = pathlib.Path(os.environ["TALLY_BIN_DIR"]) / "tallysim"
+import testing
+
+TALLYSIM = testing.BIN / "tallysim"
 FILES = sorted((pathlib.Path(__file__).resolve().parent / "scenarios").glob("*.txtpb"))
 
 
@@ -31,4 +32,4 @@ class ServerScenariosTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -22,8 +22,9 @@ import unittest
 TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "tests" / "cluster"))
 from cluster import free_ports  # noqa: E402
+import testing  # noqa: E402
 
-TALLYSIM = os.path.abspath(os.environ["TALLY_BIN_DIR"]) + "/tallysim"
+TALLYSIM = str(testing.BIN / "tallysim")
 CONFIGURATION = """
 ClusterName=tally
 SlurmctldHost={host}(127.0.0.1)
@@ -170,6 +171,7 @@ class SlurmSweep(unittest.TestCase):
         self.assertEqual(total["missing"], [])
 
     @unittest.skipUnless(os.uname().machine == "x86_64", "real programs need x86-64")
+    @testing.needs("redis-server")
     def test_a_cluster_file_is_tried_here_and_swept_there(self):
         cluster = self.folder / "cluster.txtpb"
         arguments = ("--seeds", "1..3", "--cluster", cluster.name, "--scenario", "no-faults")
@@ -314,6 +316,11 @@ class SlurmSweep(unittest.TestCase):
         self.assertEqual((self.queue(), self.starts()), ([], [0, 0, 0]))
 
 
+def setUpModule():
+    testing.require("sbatch")
+    unittest.enterModuleContext(slurm_cluster())
+
+
 def has_loopback_name():
     with contextlib.suppress(OSError):
         return socket.gethostbyname(socket.gethostname()).startswith("127.")
@@ -327,9 +334,8 @@ def main():
         os.execvp("unshare", ["unshare", "--uts", *(["--map-root-user"] if os.getuid() else []),
                               "sh", "-c", 'hostname localhost && exec "$@"', "sh", sys.executable,
                               "-B", *sys.argv])
-    with slurm_cluster():
-        return 0 if unittest.main(exit=False).result.wasSuccessful() else 1
+    testing.main()
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -13,6 +13,8 @@ import sys
 import tempfile
 import unittest
 
+import testing
+
 TOP = pathlib.Path(__file__).resolve().parent.parent
 BUILDS = "--build" in sys.argv
 FETCH = """include(FetchContent)
@@ -28,6 +30,7 @@ def run(*command):
     return done.stdout
 
 
+@testing.needs("ninja")
 class Subproject(unittest.TestCase):
     def setUp(self):
         self.home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -56,10 +59,11 @@ class Subproject(unittest.TestCase):
         self.configure(f'add_subdirectory("{TOP}" tally)', "-DCMAKE_BUILD_TYPE=None")
         run("ninja", "-C", self.build, "CMakeFiles/lockd.dir/lockd.cpp.o")
 
-    @unittest.skipUnless(shutil.which("git"), "git is not installed")
+    @testing.needs("git")
     def test_fetch_content(self):
+        builds = [path.name for path in TOP.iterdir() if testing.is_build_folder(path)]
         repository = shutil.copytree(TOP, self.home / "tally",
-                                     ignore=shutil.ignore_patterns(".git", "build"))
+                                     ignore=shutil.ignore_patterns(".git", *builds))
         for words in ("init -b main", "add .", "commit -m all"):
             run("git", "-C", repository, "-c", "user.name=test", "-c", "user.email=test@invalid",
                 *words.split())
@@ -71,4 +75,4 @@ class Subproject(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(argv=[word for word in sys.argv if word != "--build"])
+    testing.main(arguments=[word for word in sys.argv[1:] if word != "--build"])

@@ -6,11 +6,11 @@ import json
 import pathlib
 import re
 import shlex
-import shutil
 import tempfile
 import unittest
 
 from report_test import Browser, tallysim
+import testing
 
 HANGS = ("--jobs", "1", "--set", "event_count_max=1000")
 
@@ -52,7 +52,7 @@ class SweepPage(unittest.TestCase):
         (link,) = re.findall('class="timeline" href="([^"]+)"', page)
         self.assertIn("<canvas", (folder / link).read_text("utf-8"))
 
-    @unittest.skipUnless(shutil.which("chromedriver"), "needs Debian's package chromium-driver")
+    @testing.needs("chromedriver")
     def test_a_failure_leads_to_its_timeline(self):
         self.page_of("sweep", "--seeds", "1..3", "--json", *HANGS, code=1)
         browser = Browser()
@@ -180,4 +180,4 @@ class SweepPage(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

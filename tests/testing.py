@@ -33,6 +33,10 @@ PROBES = {
     "perl": ("perl", "-M{}", "-e", "1"),
     "header": ("c++", "-E", "-x", "c++", "-include", "{}", os.devnull),
 }
+MEMORY_BYTES_MIN = 2 << 30
+# Where real nodes keep their data; None means the usual temporary folder. Only main() sets it, so
+# benchmarks and `./dev chaos` use the disk. It may be mounted with noexec: put no programs there.
+data_folder = None
 
 
 class Failure(Exception):
@@ -90,6 +94,26 @@ def needs(*names):
     return decorate
 
 
+def preload_library(name):
+    """Returns the library that is built from cluster/preload/NAME.cpp."""
+    if "TALLY_SANITIZE" in os.environ:
+        skip("no library can be preloaded into a program with sanitizers")
+    return str((BUILD / f"tests/{name}.so").resolve(strict=True))
+
+
+# ---- Folders
+
+
+def memory_folder(path="/dev/shm"):
+    """On a shared disk, the writes of a compiler can delay an fsync beyond an election timeout."""
+    is_usable = os.access(path, os.W_OK) and shutil.disk_usage(path).free >= MEMORY_BYTES_MIN
+    return path if is_usable else None
+
+
+def is_build_folder(path):
+    return path in (TOP / "build", BUILD, *BUILD.parents) or os.path.exists(path / "CMakeCache.txt")
+
+
 # ---- Finding, running and reporting tests
 
 
@@ -124,7 +148,7 @@ class Report(unittest.TestResult):
 
     def __init__(self):
         super().__init__()
-        self.began = time.monotonic()
+        self.began = self.subtest_began = time.monotonic()
         self.has_passed = False
 
     def say(self, outcome, test, rest=""):
@@ -133,7 +157,7 @@ class Report(unittest.TestResult):
 
     def stopTest(self, test):
         super().stopTest(test)
-        self.began = time.monotonic()
+        self.began = self.subtest_began = time.monotonic()
 
     def addSuccess(self, test):
         self.has_passed = True
@@ -154,6 +178,9 @@ class Report(unittest.TestResult):
             self.addError(subtest, err)
         else:
             self.has_passed = True
+            if (seconds := time.monotonic() - self.subtest_began) >= 1:
+                print(f"  part {name_of(subtest)} ({seconds:.1f} s)")
+        self.subtest_began = time.monotonic()
 
 
 def run_here(tests):
@@ -171,12 +198,15 @@ def run_in_processes(path, tests, count):
     return min(codes) if codes <= {0, ALL_SKIPPED} else 1
 
 
-def main(processes=1, arguments=None):
+def main(processes=1, arguments=None, on_disk=False):
     """Runs the script's tests at the top of the source tree, and exits.
 
     Several `processes` share the tests and run at the same time, which saves time if the tests
     mostly wait. A script with flags of its own passes the rest of its command line as `arguments`.
+    Real nodes keep their data in memory, unless the script tests disks and passes `on_disk`.
     """
+    global data_folder
+    data_folder = None if on_disk else memory_folder()
     script = sys.modules["__main__"]
     parser = argparse.ArgumentParser(description=script.__doc__, epilog=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)

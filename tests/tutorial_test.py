@@ -12,10 +12,8 @@ There, ./dev compiles nothing, but takes the program that the build has made fro
 the file.
 """
 
-import argparse
 import base64
 import difflib
-import os
 import pathlib
 import platform
 import re
@@ -23,16 +21,20 @@ import shlex
 import subprocess
 import sys
 import tempfile
+import unittest
 
-from pages_test import FENCE, STEP, TOP, blocks, run_in_one_shell
+from pages_test import FENCE, NAMED_PAGES, STEP, TOP, blocks, run_in_one_shell
 from servers.wrapping import unwrapped
+import testing
 
 LABEL = "console tutorial"
 TUTORIAL = TOP / "docs/start/tutorial.md"
 YOUR_SERVER = TOP / "docs/start/your-server.md"
 README = TOP / "README.md"
 ETCD = TOP / "docs/bugs/etcd-watch.md"
-BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve().parent
+BUILD = testing.BUILD
+SERVERS = {README: ["redis-server"], ETCD: ["etcd"]}
+REWRITES = "--rewrite" in sys.argv
 WITH_BUG = BUILD / "tests/tallysim_tutorial"
 CLONE = f"""
 exec 2>&1
@@ -111,7 +113,7 @@ def up_to_date(page, directory):
                      if block[1] == LABEL else block[0], text)
 
 
-def test_the_kept_scenario_catches_the_bug(directory):
+def check_the_kept_scenario_catches_the_bug(directory):
     done = subprocess.run([WITH_BUG, "run", "--scenario", "lost-entry"], cwd=directory, text=True,
                           capture_output=True, check=False)
     assert done.returncode == 1 and "leader completeness" in done.stdout, done
@@ -140,45 +142,43 @@ def take_picture(report, picture):
         browser.close()
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rewrite", action="store_true")
-    parser.add_argument("pages", nargs="*", type=TOP.joinpath,
-                        default=[TUTORIAL, YOUR_SERVER, README])
-    options = parser.parse_args()
-    if not set(options.pages) <= set(UNSTEADY):
-        parser.error("the pages are " + ", ".join(str(page.relative_to(TOP)) for page in UNSTEADY))
-    rewrites = options.rewrite
-    is_stale = False
-    test_the_pages_quote_their_cluster_files()
-    for page in options.pages:
-        if page != TUTORIAL and not has_programs_of_the_pages():
-            print(f"{page.name} is skipped, because it shows Debian 12 on x86-64.")
-            continue
-        with tempfile.TemporaryDirectory() as name:
-            directory = pathlib.Path(name, "clone")
-            shown = page.read_text("utf-8")
-            real = up_to_date(page, directory)
-            sys.stdout.writelines(difflib.unified_diff(
-                shown.splitlines(True), real.splitlines(True), page.name, "today", n=1))
-            is_stale |= real != shown
+def check_page(page):
+    if page != TUTORIAL and not has_programs_of_the_pages():
+        testing.skip("the page shows Debian 12 on x86-64")
+    testing.require(*SERVERS.get(page, []))
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name, "clone")
+        shown = page.read_text("utf-8")
+        real = up_to_date(page, directory)
+        sys.stdout.writelines(difflib.unified_diff(
+            shown.splitlines(True), real.splitlines(True), page.name, "today", n=1))
+        if page == TUTORIAL:
+            check_the_kept_scenario_catches_the_bug(directory)
+        if REWRITES and page == README:
+            report = directory / "figure-8.html"
+            subprocess.run([BUILD / "bin/tallysim", "report", "--scenario", "figure-8",
+                            "--out", report], check=True)
+            take_picture(report, TOP / "docs/figure-8.png")
+        if REWRITES and real != shown:
             if page == TUTORIAL:
-                test_the_kept_scenario_catches_the_bug(directory)
-            if rewrites and page == README:
-                report = directory / "figure-8.html"
-                subprocess.run([BUILD / "bin/tallysim", "report", "--scenario", "figure-8",
-                                "--out", report], check=True)
-                take_picture(report, TOP / "docs/figure-8.png")
-            if rewrites and real != shown:
-                if page == TUTORIAL:
-                    take_picture(directory / "lost-entry.html", TOP / "docs/report.png")
-                if page == ETCD:
-                    take_picture(directory / "story.html", TOP / "docs/etcd-report.png")
-                page.write_text(real, "utf-8")
-    if is_stale and not rewrites:
-        sys.exit("The output has changed. `./dev tutorial` writes it into the pages.")
-    print("Check that the text still fits the output." if is_stale else "The pages are up to date.")
+                take_picture(directory / "lost-entry.html", TOP / "docs/report.png")
+            if page == ETCD:
+                take_picture(directory / "story.html", TOP / "docs/etcd-report.png")
+            page.write_text(real, "utf-8")
+    if real != shown:
+        assert REWRITES, "The output has changed. `./dev tutorial` writes it into the pages."
+        print("Check that the text still fits the output.")
+
+
+class Pages(unittest.TestCase):
+    def test_they_show_todays_output(self):
+        known = ", ".join(str(page.relative_to(TOP)) for page in UNSTEADY)
+        for page in [TOP / name for name in NAMED_PAGES] or [TUTORIAL, YOUR_SERVER, README]:
+            assert page in UNSTEADY, f"the pages are {known}"
+            with self.subTest(page.name):
+                check_page(page)
 
 
 if __name__ == "__main__":
-    main()
+    own_words = "--rewrite", *NAMED_PAGES
+    testing.main(arguments=[word for word in sys.argv[1:] if word not in own_words])

@@ -14,8 +14,9 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
 from cluster import Cluster, free_ports  # noqa: E402
+import testing  # noqa: E402
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
+BIN = testing.BIN
 # Sanitizers reserve terabytes of addresses, so they cannot run under a cap on memory.
 CAPS = [] if "TALLY_SANITIZE" in os.environ else ["prlimit", "--as=1000000000", "--cpu=30"]
 
@@ -197,4 +198,4 @@ class UserFilesTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

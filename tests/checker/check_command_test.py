@@ -21,8 +21,9 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
 from servers.wrapping import unwrapped  # noqa: E402
+import testing  # noqa: E402
 
-TALLYSIM = pathlib.Path(os.environ["TALLY_BIN_DIR"]) / "tallysim"
+TALLYSIM = testing.BIN / "tallysim"
 
 
 def operation(client, seq, begin, end, counter="hits", **fields):
@@ -520,4 +521,4 @@ class Picture(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -13,8 +13,9 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
 from servers.wrapping import unwrapped  # noqa: E402
+import testing  # noqa: E402
 
-TALLYSIM = pathlib.Path(os.environ["TALLY_BIN_DIR"]) / "tallysim"
+TALLYSIM = testing.BIN / "tallysim"
 
 
 def events(*operations):
@@ -347,4 +348,4 @@ class FormsOfElle(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

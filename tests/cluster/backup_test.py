@@ -4,17 +4,16 @@
 import contextlib
 import json
 import os
-import pathlib
 import pty
 import shutil
 import subprocess
-import sys
 
-from cluster import Cluster, expect, run_tests, wait_for
+from cluster import Cluster, expect, wait_for
 from identity_test import FAST, identity_of, last_words, unstarted
 from tls_test import certificates
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 GROUPS = (*FAST, "--groups", "counter=counters,metadata=records")
 # NODE and a snapshot fit into this limit.
 TOO_SMALL_FOR_A_LOG = ("sh", "-c", 'trap "" XFSZ; exec prlimit --fsize=20000 "$@"', "sh")
@@ -235,4 +234,4 @@ def test_a_failed_backup_keeps_the_previous_file():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2)

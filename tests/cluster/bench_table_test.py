@@ -7,10 +7,12 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from bench_loads import Figures  # noqa: E402
 from bench_overload import Crowd, Overload  # noqa: E402
 from bench_table import COLUMNS, Goal, table  # noqa: E402
 from crowd import CutOff  # noqa: E402
+import testing  # noqa: E402
 
 OURS, THEIRS = ("INCR", "ours"), ("INCR", "theirs")
 
@@ -36,7 +38,7 @@ def line(results, sign, bound, rows=(OURS, THEIRS)):
 
 def expect(was, wanted, what):
     if was != wanted:
-        sys.exit(f"{what}: {was!r}, not {wanted!r}")
+        raise testing.Failure(f"{what}: {was!r}, not {wanted!r}")
 
 
 def overload(**changed):
@@ -55,7 +57,7 @@ def connections(cut_off=(), **changed):
     return Crowd(**{**given, "slow": CutOff(**{**slow, **dict(cut_off)}), **changed})
 
 
-def expect_judged():
+def test_overloads_are_judged():
     """Checks the limits for each kind of result. A result exactly at the limit must be accepted.
     A result beyond the limit must cause one failure, whose text contains the given words.
     """
@@ -82,8 +84,7 @@ def expect_judged():
     expect(connections(ratios=[0.5]).failures(busy_ratio=0.5), [], "a lower bound")
 
 
-def main():
-    expect_judged()
+def test_the_table():
     # Made-up benchmark results: the operations per second of our system and of a competitor, in
     # three rounds. In round 2, both run at half speed, as on a busy computer.
     results = {OURS: runs(2000, 1000, 3000), THEIRS: runs(1000, 500, 1000, syncs=None)}
@@ -106,4 +107,5 @@ def main():
     expect(all(name in lines[0] for name in COLUMNS), True, "columns")
 
 
-main()
+if __name__ == "__main__":
+    testing.main()

@@ -19,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
 import urllib.request
 
 from isolation import SmallDisk, Wires
@@ -26,6 +27,7 @@ from power_loss import forget, has_unsynced
 
 # This also lets the scripts of this folder import the harness, after this module.
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+import testing  # noqa: E402
 from testing import Failure, TooSlow  # noqa: E402
 
 SHORT_TIMEOUTS = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
@@ -44,6 +46,13 @@ def expect_within(limit, seconds, what):
     """Checks that `what` took less than `limit` seconds."""
     if seconds >= limit:
         raise TooSlow(f"{what}: {seconds:.1f} s, and less than {limit} s are allowed")
+
+
+def require_small_disks():
+    if os.geteuid() == 0:
+        testing.require("mkfs.ext4")
+    if why_not := SmallDisk.possible():
+        testing.skip(why_not)
 
 
 def wait_for(condition, what, limit=20):
@@ -118,6 +127,8 @@ class Cluster:
         self.entry = list(entry)
         self.forgetful = forgetful  # the library that simulates power losses, or None
         self.environment = dict(os.environ, **(environment or {}))
+        if not (within or forgetful or small_disks):
+            within = testing.data_folder
         self.home = pathlib.Path(tempfile.mkdtemp(prefix="tally-cluster-", dir=within))
         self.wires = Wires(self.ids) if wired else None
         self.disks = {}
@@ -153,7 +164,7 @@ class Cluster:
             disk.close()
         if self.wires:
             self.wires.close()
-        if kind is not None and issubclass(kind, Exception):
+        if kind is not None and issubclass(kind, Exception) and kind is not unittest.SkipTest:
             for node in self.ids:
                 print(f"---- node {node} said at last:\n{self.log(node)[-3000:]}",
                       file=sys.stderr)

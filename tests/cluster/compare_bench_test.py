@@ -7,7 +7,9 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from compare_bench import median_interval  # noqa: E402
+import testing  # noqa: E402
 
 
 class MedianInterval(unittest.TestCase):
@@ -32,4 +34,4 @@ class MedianInterval(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

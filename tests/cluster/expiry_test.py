@@ -10,15 +10,14 @@ import json
 import os
 import pathlib
 import random
-import shutil
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 
-from cluster import expect, expect_within, free_ports, run_tests, wait_for
-from redis_clients_test import BIN, Client, RedisCluster, run
+from cluster import expect, expect_within, free_ports, wait_for
+from redis_clients_test import Client, RedisCluster, run
+import testing
 
 HERE = pathlib.Path(__file__).resolve().parent
 NAMES = ("a", "b", "c")
@@ -31,7 +30,7 @@ DROP_ZEROS = ("EVAL \"for _, k in ipairs(KEYS) do if redis.call('GET', k) == '0'
 @contextlib.contextmanager
 def redis_server():
     program = os.environ.get("TALLY_REDIS_SERVER", "redis-server")
-    expect(shutil.which(program), "redis-server is not installed: apt-get install redis-server")
+    testing.require(program)
     port = free_ports(1)[0]
     with tempfile.TemporaryDirectory() as home:
         server = subprocess.Popen([program, "--bind", "127.0.0.1", "--port", str(port), "--save",
@@ -212,6 +211,7 @@ def test_a_limit_holds_while_its_leader_is_killed():
                f"{len(admitted)} admitted, {len(unknown)} unknown")
 
 
+@testing.needs("ruby:redis", "ruby:rack/attack")
 def test_rack_attack_throttles_and_bans():
     with RedisCluster() as cluster:
         wait_for_lifetimes(cluster)
@@ -247,4 +247,4 @@ def test_tallyctl_sets_shows_and_removes_lifetimes():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

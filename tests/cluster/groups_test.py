@@ -4,17 +4,15 @@
 import collections
 import contextlib
 import json
-import os
-import pathlib
 import shutil
 import socket
 import subprocess
-import sys
 import urllib.request
 
-from cluster import Cluster, expect, free_ports, run_tests, wait_for
+from cluster import Cluster, expect, free_ports, wait_for
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 FLAGS = ("--election-timeout-ms", "500", "--heartbeat-ms", "50", "--segment-bytes", "65536")
 
 
@@ -235,4 +233,4 @@ def test_a_running_cluster_gets_a_second_group():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2)

@@ -2,11 +2,11 @@
 """Tests that copying, growing and recovering a cluster give it no second history."""
 
 import shutil
-import sys
 import time
 
-from cluster import Cluster, expect, run_tests, wait_for
+from cluster import Cluster, expect, wait_for
 from identity_test import BIN, FAST, identity_of, last_words, wipe
+import testing
 
 
 def through(cluster, *nodes):
@@ -251,4 +251,4 @@ def test_a_node_file_from_before_a_recovery_is_refused():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2)

@@ -5,20 +5,18 @@ node says what is true of it.
 
 import concurrent.futures
 import contextlib
-import os
-import pathlib
 import shutil
 import socket
 import subprocess
-import sys
 import time
 import urllib.error
 import urllib.request
 
-from cluster import Cluster, TooSlow, expect, run_tests, wait_for
+from cluster import Cluster, TooSlow, expect, wait_for
 from tls_test import certificates
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 FAST = ("--election-timeout-ms", "500", "--heartbeat-ms", "50", "--segment-bytes", "65536")
 
 
@@ -291,4 +289,4 @@ def test_clients_that_close_their_sessions_are_not_refused():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2)

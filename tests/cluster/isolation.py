@@ -12,6 +12,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import tempfile
 
 INSIDE = "TALLY_OWN_NETWORK"
 
@@ -126,7 +127,14 @@ class SmallDisk:
         """
         if os.geteuid() != 0:
             return "needs root"
-        return "" if shutil.which("mkfs.ext4") else "needs mkfs.ext4"
+        if not shutil.which("mkfs.ext4"):
+            return "needs mkfs.ext4"
+        with tempfile.TemporaryDirectory() as home:
+            try:
+                SmallDisk(home, 0).close()
+            except subprocess.CalledProcessError as error:
+                return f"needs a loop device: {' '.join(error.stderr.decode().split())}"
+        return ""
 
     def __init__(self, home, node):
         self.path = pathlib.Path(home) / f"disk{node}"

@@ -2,15 +2,13 @@
 """Damages the end of the logs of real nodes. No acknowledged increment may be lost unnoticed."""
 
 import json
-import os
-import pathlib
 import random
 import re
-import sys
 
-from cluster import Cluster, expect, run_tests, wait_for
+from cluster import Cluster, expect, wait_for
+import testing
 
-BIN = pathlib.Path(os.environ.get("TALLY_BIN_DIR", "build/release/bin"))
+BIN = testing.BIN
 FLAGS = ("--election-timeout-ms", "300", "--heartbeat-ms", "30", "--segment-bytes", "262144")
 BLOCK = 4096
 LOG = "wal-0000000000000001"
@@ -146,4 +144,4 @@ def test_unsafe_recover_revives_a_damaged_single_node():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main(on_disk=True)

@@ -4,15 +4,14 @@
 import contextlib
 import os
 import pathlib
-import sys
 import tempfile
 import time
 
-from cluster import Cluster, expect, run_tests, wait_for
+from cluster import Cluster, expect, wait_for
 from log_end_test import BIN, status_of
+import testing
 
 FLAGS = ("--segment-bytes", "64KiB", "--confirm-syncs")
-LIBRARY = os.environ.get("TALLY_ODD_SYSTEM_LIBRARY")  # builds with sanitizers have none
 
 
 @contextlib.contextmanager
@@ -20,7 +19,8 @@ def odd_cluster(nodes):
     """Also gives the folder whose files switch on the behaviours of preload/odd_system.cpp."""
     with tempfile.TemporaryDirectory() as odd, Cluster(
             BIN, nodes=nodes, flags=FLAGS,
-            environment={"LD_PRELOAD": LIBRARY, "TALLY_ODD_SYSTEM": odd}) as cluster:
+            environment={"LD_PRELOAD": testing.preload_library("odd_system"),
+                         "TALLY_ODD_SYSTEM": odd}) as cluster:
         cluster.wait_leader()
         yield cluster, pathlib.Path(odd)
 
@@ -72,8 +72,6 @@ def test_a_node_without_its_newest_segment_is_not_elected():
 
 
 def test_an_error_is_not_taken_for_a_missing_file():
-    if not LIBRARY:
-        return
     with odd_cluster(nodes=1) as (cluster, odd):
         newest = begin_segment(cluster, 1)
         cluster.ctl("inc", "hits", "50")
@@ -97,8 +95,6 @@ def test_an_error_is_not_taken_for_a_missing_file():
 
 
 def test_a_disk_without_inodes_is_full():
-    if not LIBRARY:
-        return
     with odd_cluster(nodes=3) as (cluster, odd):
         cluster.ctl("inc", "hits", "5")
         cluster.wait_equal()
@@ -147,4 +143,4 @@ def test_a_repair_that_waits_compacts_its_log():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main(on_disk=True)

@@ -6,15 +6,14 @@ that tallyd really serves.
 """
 
 import json
-import os
 import pathlib
 import re
-import sys
 import urllib.request
 
-from cluster import FAST, Cluster, expect, run_tests
+from cluster import FAST, Cluster, expect
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 MONITORING = pathlib.Path(__file__).resolve().parents[2] / "docs" / "monitoring"
 LABEL = re.compile(r'(\w+)="([^"]*)"')
 
@@ -72,4 +71,4 @@ def test_the_dashboard_and_the_alerts_use_metrics_that_exist():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

@@ -7,15 +7,14 @@ import concurrent.futures
 import contextlib
 import http.client
 import json
-import sys
 import tempfile
 import time
 import urllib.request
 
-from cluster import FAST, Cluster, expect, expect_within, run_tests, wait_for
-from isolation import SmallDisk
+from cluster import FAST, Cluster, expect, expect_within, require_small_disks, wait_for
 from records_test import BIN, Records
 from redis_clients_test import Client, RedisCluster
+import testing
 
 RECORD = "/v1/tables/t/records/x"
 
@@ -143,9 +142,7 @@ def test_the_limit_on_counters_refuses_only_new_ones_and_says_so():
 
 
 def test_full_disks_refuse_increments_at_once_and_reads_go_on():
-    if why_not := SmallDisk.possible():
-        print(f"NOT RUN test_full_disks_refuse_increments_at_once_and_reads_go_on: {why_not}")
-        return
+    require_small_disks()
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
         config.write("segment_bytes: 1048576")
         config.flush()
@@ -179,9 +176,7 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
 
 
 def test_a_follower_that_a_full_disk_keeps_behind_answers_reads():
-    if why_not := SmallDisk.possible():
-        print(f"NOT RUN test_a_follower_that_a_full_disk_keeps_behind_answers_reads: {why_not}")
-        return
+    require_small_disks()
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
         config.write("segment_bytes: 1048576")
         config.flush()
@@ -267,4 +262,4 @@ def test_conditional_writes_lose_no_update():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

@@ -26,11 +26,11 @@ import urllib.error
 import urllib.request
 
 from cluster import (FAST, SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlow, expect,
-                     expect_within, free_ports, run_tests, wait_for)
-from isolation import SmallDisk
+                     expect_within, free_ports, require_small_disks, wait_for)
 from native_client import checksum
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 # Options for tests that need the same leader throughout. With the short election timeout of FAST, a
 # busy computer or a slow disk could cause an election at any time.
 STEADY = ("--election-timeout-ms", "2000", "--heartbeat-ms", "50", *SMALL_FILES)
@@ -897,10 +897,7 @@ def test_all_nodes_get_a_snapshot_when_the_log_grows():
 
 
 def test_a_node_with_a_full_disk_recovers_by_compacting():
-    why_not = SmallDisk.possible()
-    if why_not:
-        print(f"NOT RUN test_a_node_with_a_full_disk_recovers_by_compacting: {why_not}")
-        return
+    require_small_disks()
     with tempfile.NamedTemporaryFile("w", suffix=".txtpb") as config:
         # The node can make room only by deleting whole log files (segments), so make these files
         # small.
@@ -1498,7 +1495,8 @@ def test_a_node_survives_garbage_and_closes_the_connections():
 
 def test_a_node_keeps_serving_if_stderr_is_unwritable():
     for how in ("2>/dev/full", "2>&-", "2>&1 | sleep 60"):
-        with Cluster(BIN, nodes=1, flags=FAST, entry=("sh", "-c", f'exec "$0" "$@" {how}')) as one:
+        entry = ("setsid", "sh", "-c", f'exec "$0" "$@" {how}')
+        with Cluster(BIN, nodes=1, flags=FAST, entry=entry) as one:
             one.wait_leader()
             for _ in range(600):
                 with socket.create_connection(("127.0.0.1", one.ports[1]), timeout=5) as junk:
@@ -1507,7 +1505,7 @@ def test_a_node_keeps_serving_if_stderr_is_unwritable():
             if "|" not in how:
                 one.stop(1)
             else:
-                subprocess.run(["pkill", "-f", str(one.data(1))], check=False)
+                os.killpg(one.pids()[1], signal.SIGKILL)
 
 
 def test_clients_cannot_use_up_file_descriptors_for_peers():
@@ -1642,7 +1640,7 @@ def increments_through_power_losses(rounds, seed=1, disks_lie=False):
     acknowledged increments, the final value of the counter, and the unsynced writes that were
     lost.
     """
-    with Cluster(BIN, flags=FAST, forgetful=os.environ["TALLY_POWER_LOSS"]) as cluster:
+    with Cluster(BIN, flags=FAST, forgetful=testing.preload_library("power_loss")) as cluster:
         acknowledged = 0
         forgotten = 0
         for round_number in range(rounds):
@@ -1672,9 +1670,6 @@ def increments_through_power_losses(rounds, seed=1, disks_lie=False):
 
 
 def test_acknowledged_increments_survive_power_losses():
-    if "TALLY_POWER_LOSS" not in os.environ:
-        print("NOT RUN: the power-loss layer cannot be preloaded into a sanitized program")
-        return
     acknowledged, value, forgotten = increments_through_power_losses(4)
     print(f"{acknowledged} acknowledged, the counter says {value}, {forgotten} forgotten")
     expect(forgotten > 0, "nothing was forgotten: the layer does not work")
@@ -1686,8 +1681,6 @@ def test_simulated_power_loss_loses_data_if_syncs_are_off():
     so acknowledged increments must get lost. Sometimes a node notices the damage and refuses to
     start. Such a run proves nothing, so the test tries the next seed.
     """
-    if "TALLY_POWER_LOSS" not in os.environ:
-        return
     for seed in range(20):
         try:
             acknowledged, value, _ = increments_through_power_losses(
@@ -1705,9 +1698,7 @@ def test_a_leader_with_a_hung_disk_hands_over_and_forwards():
     """If a sync does not return, the node must keep running. It must transfer its leadership to
     another node, still answer, and still forward requests.
     """
-    if "TALLY_POWER_LOSS" not in os.environ:
-        return
-    with Cluster(BIN, forgetful=os.environ["TALLY_POWER_LOSS"], redis=True) as cluster:
+    with Cluster(BIN, forgetful=testing.preload_library("power_loss"), redis=True) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits", "20")
         client = socket.create_connection(("127.0.0.1", cluster.redis_ports[leader]), timeout=10)
@@ -1741,6 +1732,8 @@ def test_a_leader_with_a_hung_disk_hands_over_and_forwards():
 
 
 def test_a_short_chaos_run_passes():
+    if os.geteuid() == 0:
+        testing.require("ip", "mkfs.ext4")
     done = subprocess.run(
         [sys.executable, "-B", pathlib.Path(__file__).with_name("chaos.py"), BIN, "--rounds", "1",
          "--clients", "8", "--rate", "1000"], stdout=subprocess.PIPE, text=True, check=False)
@@ -2034,4 +2027,4 @@ def test_admin_commands_report_their_outcome():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2)

@@ -2,7 +2,6 @@
 """Tests labelled records with real nodes: over HTTP, and with tallyctl."""
 
 import json
-import os
 import pathlib
 import ssl
 import subprocess
@@ -13,10 +12,11 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from cluster import Cluster, expect, free_ports, run_tests
+from cluster import Cluster, expect, free_ports
+import testing
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 FLAGS = ("--election-timeout-ms", "300", "--heartbeat-ms", "50", "--groups", "metadata=records")
 
 
@@ -174,4 +174,4 @@ def test_tallyctl_puts_merges_selects_and_deletes_records():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

@@ -16,7 +16,6 @@ import pathlib
 import random
 import re
 import select
-import shutil
 import signal
 import socket
 import subprocess
@@ -30,12 +29,14 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_overload import connections
 from bench_systems import Tally
 from cluster import (SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlow, expect, expect_within,
-                     run_tests, wait_for)
+                     wait_for)
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 HERE = pathlib.Path(__file__).resolve().parent
 # `./dev` installs the JavaScript libraries in this directory.
 NODE_MODULES = HERE.parents[1] / "build/clients/node_modules"
+NODE_CLIENTS = ("node", NODE_MODULES / "ioredis", NODE_MODULES / "redis")
 # The time limit in seconds for everything that should be fast. It is so long because other programs
 # may be using the computer.
 PATIENCE = 60
@@ -107,9 +108,8 @@ def run(*words, timeout=300):
     return done.stdout
 
 
+@testing.needs("redis-cli", "redis-benchmark")
 def test_redis_cli_and_redis_benchmark():
-    for tool in ("redis-cli", "redis-benchmark"):
-        expect(shutil.which(tool), f"{tool} is not installed: apt-get install redis-tools")
     with RedisCluster() as cluster:
         cluster.wait_served()
         for node in cluster.ids:
@@ -137,6 +137,7 @@ def test_redis_cli_and_redis_benchmark():
         expect(counted and int(counted.group(1)) >= 22000, text[-2000:])
 
 
+@testing.needs("redis-benchmark")
 def test_the_metrics_count_every_client_of_a_combined_request():
     names = ("tally_requests_total", 'tally_answers_total{outcome="ok"',
              'tally_stage_seconds_count{stage="committed"')
@@ -242,6 +243,7 @@ print(client.get("guarded"), client.pipeline().incr("free").execute(), client.db
 """
 
 
+@testing.needs("python:redis")
 def test_redis_watch_is_refused_and_aborts_the_transaction():
     with RedisCluster() as cluster:
         leader = cluster.wait_served()
@@ -253,6 +255,7 @@ def test_redis_watch_is_refused_and_aborts_the_transaction():
         expect(said[2] == "None [1] 2", said[2])
 
 
+@testing.needs("redis-cli")
 def test_redis_users_are_authenticated_and_reloaded():
     def line(name, password, permissions):
         return f"user {name} on #{hashlib.sha256(password.encode()).hexdigest()} {permissions}\n"
@@ -280,6 +283,7 @@ def test_redis_users_are_authenticated_and_reloaded():
             wait_for(lambda: "redis client refused" in cluster.log(leader), "a logged refusal")
 
 
+@testing.needs(*NODE_CLIENTS, "python:redis", "perl:Redis", "header:hiredis/hiredis.h")
 def test_client_libraries_lose_no_increments_in_failovers():
     with tempfile.TemporaryDirectory() as home, RedisCluster() as cluster:
         hiredis = pathlib.Path(home) / "hiredis"
@@ -409,6 +413,7 @@ PERL = 'print Redis->new(server => "127.0.0.1:$ARGV[0]")->incr("lost")'
 PYTHON = 'import redis, sys; print(redis.Redis(port=int(sys.argv[1])).incr("lost"))'
 
 
+@testing.needs(*NODE_CLIENTS, "python:redis", "perl:Redis")
 def test_libraries_retry_after_a_lost_reply_as_documented():
     """Checks the table "Libraries that repeat commands" in docs/counter/redis.md."""
     version = subprocess.check_output(
@@ -559,6 +564,7 @@ def test_exactly_once_across_the_clients_own_retries():
         expect(done >= 200 and cluster.value("once") == done, f"{cluster.value('once')} of {done}")
 
 
+@testing.needs("redis-cli")
 def test_a_follower_redirects_redis_clients_with_moved():
     with RedisCluster("--redis-redirect") as cluster:
         leader = cluster.wait_leader()
@@ -632,14 +638,14 @@ def test_the_redis_port_survives_garbage_and_stalled_clients():
         cluster.assert_running()
 
 
+@testing.needs("redis-benchmark")
 def test_many_connections_and_slow_readers():
     """Opens 10,000 idle and 1,000 busy connections, and then connects clients that never read
     their answers. `./dev bench` does the same. But here the limits are less strict, because
     other programs may use the computer at the same time.
     """
     if "TALLY_SANITIZE" in os.environ:
-        print("   skipped: with sanitizers, nodes are slower and need more memory")
-        return
+        testing.skip("with sanitizers, nodes are slower and need more memory")
     with Tally(BIN, within=None, redis=True) as tally:
         done = connections(tally, BIN, seconds=1, rounds=2)
         print("   " + done.line().replace("\n", "\n   "))
@@ -652,4 +658,4 @@ def test_many_connections_and_slow_readers():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

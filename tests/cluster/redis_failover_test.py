@@ -9,13 +9,13 @@ import json
 import os
 import pathlib
 import subprocess
-import sys
 import time
 
-from cluster import FAST, SMALL_FILES, Cluster, Failure, expect, expect_within, run_tests, wait_for
-from redis_clients_test import BIN, HERE, NODE_MODULES, PATIENCE, Client
+from cluster import FAST, SMALL_FILES, Cluster, Failure, expect, expect_within, wait_for
+from redis_clients_test import BIN, HERE, NODE_CLIENTS, NODE_MODULES, PATIENCE, Client
 from identity_test import readiness
 from tls_test import certificates
+import testing
 
 LIBRARIES = ("ioredis", "node-redis", "redis-py")
 
@@ -36,6 +36,7 @@ def stopwatch(process):
 def counting(cluster, ports, libraries=LIBRARIES, program=None, **options):
     """Lets the libraries count. Yields a function that waits until each has made more increments
     than it can have under way, and returns how long that took."""
+    testing.require(*NODE_CLIENTS, "python:redis")
     files = {library: cluster.home / library for library in libraries}
     running = []
 
@@ -238,4 +239,4 @@ def test_a_node_that_serves_another_group_is_not_named():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

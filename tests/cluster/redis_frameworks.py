@@ -7,15 +7,17 @@ import json
 import os
 import re
 import subprocess
-import sys
+import tempfile
 
-from cluster import SMALL_FILES, Cluster, expect, expect_within, free_ports, run_tests, wait_for
+from cluster import SMALL_FILES, Cluster, expect, expect_within, free_ports, wait_for
 from expiry_test import wait_for_lifetimes
 from redis_clients_test import BIN, HERE, RedisCluster, run
 from redis_failover_test import counting, ports_from
 from bench_systems import fetch
+import testing
 
 
+@testing.needs("python:django_redis")
 def test_django_redis_raises_an_error_instead_of_losing_increments():
     with RedisCluster() as cluster:
         port = str(cluster.redis_ports[wait_for_lifetimes(cluster)])
@@ -23,6 +25,7 @@ def test_django_redis_raises_an_error_instead_of_losing_increments():
         expect(said.split() == ["400", "0"], f"errors and value: {said}")
 
 
+@testing.needs("ruby:redis", "ruby:active_support")
 def test_rails_deletes_by_pattern_and_what_it_hides_is_counted():
     with RedisCluster() as cluster:
         port = str(cluster.redis_ports[wait_for_lifetimes(cluster)])
@@ -31,6 +34,7 @@ def test_rails_deletes_by_pattern_and_what_it_hides_is_counted():
         expect(cluster.metric('tally_redis_refused_total{reason="name"') == 1, "the long name")
 
 
+@testing.needs("/usr/sbin/haproxy")
 def test_haproxy_leads_past_a_node_that_is_cut_off_or_dead():
     with Cluster(BIN, flags=SMALL_FILES, redis=True, proxied=True) as cluster:
         cluster.wait_leader()
@@ -65,9 +69,11 @@ def test_haproxy_leads_past_a_node_that_is_cut_off_or_dead():
             proxy.wait()
 
 
+@testing.needs("go", "/usr/share/gocode/src/gopkg.in/redis.v5")
 def test_go_redis_follows_the_master_and_counts_once():
-    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
-        program = cluster.home / "failover"
+    with (tempfile.TemporaryDirectory() as folder,
+          Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster):
+        program = f"{folder}/failover"
         subprocess.run(["go", "build", "-o", program, HERE / "clients/failover.go"], check=True,
                        env=dict(os.environ, GO111MODULE="off", GOPATH="/usr/share/gocode"))
         for library, end in (("stopped", cluster.stop), ("killed", cluster.kill)):
@@ -80,4 +86,4 @@ def test_go_redis_follows_the_master_and_counts_once():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

@@ -4,14 +4,14 @@
 import contextlib
 import select
 import socket
-import sys
 import threading
 import time
 
-from cluster import FAST, SMALL_FILES, Cluster, expect, expect_within, free_ports, run_tests
+from cluster import FAST, SMALL_FILES, Cluster, expect, expect_within, free_ports
 from cluster import wait_for
 from redis_clients_test import BIN, PATIENCE, Client
 from redis_failover_test import ask, master_at
+import testing
 
 
 def named_port(cluster, *nodes):
@@ -247,4 +247,4 @@ def test_an_address_of_another_node_is_not_named():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

@@ -9,11 +9,11 @@ import os
 import random
 import re
 import subprocess
-import sys
 
-from cluster import expect, run_tests, wait_for
+from cluster import expect, wait_for
 from expiry_test import ask_all, redis_server, wait_for_lifetimes
-from redis_clients_test import BIN, HERE, NODE_MODULES, Client, RedisCluster, run
+from redis_clients_test import HERE, NODE_CLIENTS, NODE_MODULES, Client, RedisCluster, run
+import testing
 
 
 def scan(client, cursor, options):
@@ -27,6 +27,7 @@ def set_all(client, names):
     expect(set(ask_all(client, [f"SET {name} 1" for name in names], False)) == {b"+OK\r\n"}, "SET")
 
 
+@testing.needs("redis-cli")
 def test_a_scan_goes_on_at_any_node_through_changes_and_a_failover():
     with RedisCluster() as cluster:
         leader = wait_for_lifetimes(cluster)
@@ -77,6 +78,7 @@ def test_patterns_match_as_in_redis():
                 expect(our == their, f"{options} finds {our}, and in Redis {their}")
 
 
+@testing.needs(*NODE_CLIENTS)
 def test_limiters_share_log_entries_and_expire():
     with RedisCluster() as cluster:
         port = cluster.redis_ports[wait_for_lifetimes(cluster) % 3 + 1]
@@ -112,4 +114,4 @@ def test_refusals_are_counted_and_logged_and_a_deletion_makes_room():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

@@ -2,16 +2,14 @@
 """Tests real nodes with default options on slow disks."""
 
 import contextlib
-import os
-import pathlib
-import sys
 import tempfile
 import time
 
-from cluster import Cluster, expect, expect_within, run_tests, wait_for
+from cluster import Cluster, expect, expect_within, wait_for
 from slow_disks import MIB, NAMES, SlowDisks, offer
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 
 
 @contextlib.contextmanager
@@ -64,4 +62,4 @@ def test_overload_causes_no_election_and_no_unknown():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=3))
+    testing.main(processes=3, on_disk=True)

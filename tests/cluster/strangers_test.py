@@ -10,20 +10,19 @@ import collections
 import contextlib
 import json
 import os
-import pathlib
 import socket
 import struct
 import subprocess
-import sys
 import threading
 import time
 
-from cluster import FAST, Cluster, expect, expect_within, run_tests, wait_for
+from cluster import FAST, Cluster, expect, expect_within, wait_for
 from crowd import native_words, resident_bytes
 from native_client import (APPEND_REQUEST, ERROR_MSG, INDEX, OPEN_SESSION, NativeClient, checksum,
                            fields, frame, integer, log_entry, operation, text, varint)
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 # A short election timeout, so that a cluster elects its leader sooner. A slow disk can then cause
 # an election at any time, so do not use it in tests that need a stable leader.
 STRANGER = "127.0.0.9"
@@ -583,4 +582,4 @@ def test_counter_removal_is_safe_during_increments():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

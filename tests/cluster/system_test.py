@@ -4,30 +4,28 @@ system, strange answers from DNS, IPv6, an old kernel. Also tests what a service
 """
 
 import contextlib
+import functools
 import os
 import pathlib
 import shutil
 import signal
 import socket
-import sys
 import tempfile
 import time
 
-from cluster import FAST, SHORT_TIMEOUTS, Cluster, expect, expect_within, run_tests, wait_for
+from cluster import FAST, SHORT_TIMEOUTS, Cluster, expect, expect_within, wait_for
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
-# The library built from preload/odd_system.cpp. Sanitizer builds have none.
-LIBRARY = os.environ.get("TALLY_ODD_SYSTEM_LIBRARY")
+BIN = testing.BIN
 
 
 def on_an_odd_system(test):
     """Calls `test` with the directory of the switches, and the environment that uses it."""
+    @functools.wraps(test)
     def run():
-        if LIBRARY is None:
-            print(f"NOT RUN {test.__name__}: TALLY_ODD_SYSTEM_LIBRARY is not set")
-            return
+        library = testing.preload_library("odd_system")
         with tempfile.TemporaryDirectory() as switches:
-            test(pathlib.Path(switches), {"LD_PRELOAD": LIBRARY, "TALLY_ODD_SYSTEM": switches})
+            test(pathlib.Path(switches), {"LD_PRELOAD": library, "TALLY_ODD_SYSTEM": switches})
     return run
 
 
@@ -201,8 +199,7 @@ def test_a_cluster_on_ipv6():
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
     except OSError as error:
-        print(f"NOT RUN test_a_cluster_on_ipv6: {error}")
-        return
+        testing.skip(f"no IPv6: {error}")
     with NamedCluster("[::1]", nodes=2, flags=(*FAST, "--redis-redirect"), redis=True) as cluster:
         expect(cluster.ctl("inc", "hits").stdout == "1\n", "tallyctl")
         expect(f"[::1]:{cluster.ports[2]}" in cluster.ctl("members").stdout, "the members")
@@ -248,4 +245,4 @@ def test_a_service_manager_hears_when_the_node_is_ready_and_when_it_stops():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2, on_disk=True)

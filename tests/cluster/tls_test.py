@@ -22,9 +22,10 @@ import time
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
 from bench_systems import cpu_seconds
-from cluster import FAST, Cluster, expect, expect_within, free_ports, run_tests, wait_for
+from cluster import FAST, Cluster, expect, expect_within, free_ports, wait_for
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 TOP = pathlib.Path(__file__).resolve().parents[2]
 
 
@@ -380,6 +381,7 @@ print(client.get("many").decode())
 """
 
 
+@testing.needs("redis-cli", "python:redis")
 def test_redis_clients_authenticate_and_work_over_tls():
     with certificates("--clients", "client=count,reader=read") as home:
         users = home / "users"
@@ -495,4 +497,4 @@ def test_a_public_port_requires_tls_or_the_insecure_flag():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

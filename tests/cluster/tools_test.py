@@ -6,12 +6,12 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 
-from cluster import Cluster, expect, free_ports, run_tests, wait_for
+from cluster import Cluster, expect, free_ports, wait_for
 from identity_test import BIN, FAST, identity_of, wipe
 from log_end_test import flip_a_bit, overwrite
 from tls_test import certificates
+import testing
 
 GROUPS = (*FAST, "--groups", "counter,hosts=records")
 NOBODY = 65534
@@ -283,8 +283,7 @@ def test_one_of_two_voters_repairs_the_other():
 
 def test_root_leaves_no_files_of_its_own():
     if os.geteuid() != 0:
-        print("skipped, because only root can give files away")
-        return
+        testing.skip("only root can give files away")
     with Cluster(BIN, nodes=1, flags=FAST) as cluster:
         for _ in range(2):
             cluster.ctl("inc", "hits")
@@ -324,4 +323,4 @@ def test_a_certificate_that_peers_would_refuse_is_refused_at_once():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals(), processes=2))
+    testing.main(processes=2)

@@ -3,20 +3,19 @@
 
 import fcntl
 import os
-import pathlib
 import pty
 import re
 import select
 import signal
 import struct
 import subprocess
-import sys
 import termios
 import time
 
-from cluster import FAST, Cluster, expect, run_tests
+from cluster import FAST, Cluster, expect
+import testing
 
-BIN = pathlib.Path(os.environ["TALLY_BIN_DIR"])
+BIN = testing.BIN
 
 
 class Screen:
@@ -117,4 +116,4 @@ def test_watch_fails_with_a_reason_if_all_nodes_refuse_it():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BIN, globals()))
+    testing.main()

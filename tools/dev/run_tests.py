@@ -29,7 +29,11 @@ OUTCOMES: dict[str, Outcome] = {"OK": "passed", "FAILED": "failed", "SKIPPED": "
 FAILURE_LINES_MAX = 200
 # The lines in which scripts name their failed tests. They are repeated at the end of the output,
 # which is all that some CI systems show.
-CAUSE = re.compile(r"(FAILED|FAIL:|ERROR:) test_|AssertionError")
+CAUSE = re.compile(r"FAILED .* \([\d.]+ s\): ")
+# How tests/testing.py and googletest report skips.
+ALL_SKIPPED = 77
+SCRIPT_SKIP = re.compile(r"^skipped (.*?) \([\d.]+ s\): (.*)", re.M)
+CPP_SKIP = re.compile(r": Skipped\n(.+)")
 
 
 class Result(NamedTuple):
@@ -56,6 +60,17 @@ def cpp_results(tests: list[Test], output: str, code: int) -> list[Result]:
     if not results or (code != 0 and all(one.outcome != "failed" for one in results)):
         results.append(Result(results.pop().test if results else tests[0], "failed", output))
     return results
+
+
+def skips_of(result: Result) -> list[tuple[str, str]]:
+    """Returns each skipped test with its reason. A script can skip some tests and still pass."""
+    if not result.test.case:
+        script = result.test.name.partition(".")[0]
+        return [(f"{script}.{name}", reason) for name, reason in SCRIPT_SKIP.findall(result.output)]
+    if result.outcome != "skipped":
+        return []
+    said = CPP_SKIP.search(result.output)
+    return [(result.test.name, said[1] if said else "no reason is given")]
 
 
 class Job:
@@ -95,6 +110,8 @@ class Job:
             output += f"{signal.strsignal(-code)}\n" if code < 0 else f"exit code {code}\n"
         if self.first.case:
             return cpp_results(self.tests, output, code)
+        if code == ALL_SKIPPED:
+            return [Result(self.first, "skipped", output)]
         return [Result(self.first, "passed" if code == 0 else "failed", output)]
 
 
@@ -104,6 +121,7 @@ class Report:
         self.log = log
         self.names: dict[Outcome, list[str]] = {outcome: [] for outcome in OUTCOMES.values()}
         self.causes: list[str] = []
+        self.skipped_for: dict[str, list[str]] = {}
         self.began = self.shown_at = time.monotonic()
         self.erase = "\r\033[K" if sys.stderr.isatty() else ""
         self.period_seconds = 0.2 if self.erase else int(os.getenv("TALLY_PROGRESS_SECONDS", "30"))
@@ -116,6 +134,8 @@ class Report:
         name = result.test.name
         self.names[result.outcome].append(name)
         print(f"---- {result.outcome}: {name}\n{result.output}", file=self.log, flush=True)
+        for skipped, reason in skips_of(result):
+            self.skipped_for.setdefault(reason, []).append(skipped)
         if result.outcome == "failed":
             lines = result.output.splitlines()
             self.causes += [f"{name}: {line[:500]}" for line in lines if CAUSE.match(line)][:6]
@@ -123,7 +143,7 @@ class Report:
                 half = FAILURE_LINES_MAX // 2
                 lines[half:-half] = [f"... {self.log.name} has the lines in between ..."]
             self.say(f"FAILED {name}", *(f"    {line}" for line in lines))
-        elif not result.test.case:
+        elif result.outcome == "passed" and not result.test.case:
             self.say(f"ok {name} ({clock(began)})")
 
     def show_progress(self, running: list[Job]) -> None:
@@ -137,6 +157,9 @@ class Report:
               flush=True)
 
     def close(self) -> int:
+        for reason, (first, *others) in self.skipped_for.items():
+            more = f" and {len(others)} more" if others else ""
+            self.say(f"skipped {first}{more}: {reason}")
         counts = [f"{len(names)} {outcome}" for outcome, names in self.names.items()
                   if names or outcome != "skipped"]
         self.say(*self.causes,

@@ -1,4 +1,4 @@
-"""Finds the tests that a build has registered with ctest, and selects them by name."""
+"""Finds the tests that a build has registered with ctest, and selects them by name or label."""
 
 import ast
 import dataclasses
@@ -22,6 +22,7 @@ class Test:
     timeout_seconds: float
     needs_real_time: bool
     case: str  # what googletest calls a C++ test; empty for a script
+    labels: tuple[str, ...]
 
 
 class UnknownName(Exception):
@@ -35,7 +36,8 @@ def from_ctest(described: dict[str, Any]) -> Test:
     return Test(name=described["name"].partition("  # ")[0], case=case,
                 command=tuple(word for word in words if not word.startswith("--gtest_")),
                 directory=properties["WORKING_DIRECTORY"], timeout_seconds=properties["TIMEOUT"],
-                needs_real_time="RESOURCE_LOCK" in properties)
+                needs_real_time="RESOURCE_LOCK" in properties,
+                labels=tuple(properties.get("LABELS", ())))
 
 
 def all_tests(build: pathlib.Path) -> list[Test]:
@@ -48,11 +50,11 @@ def all_tests(build: pathlib.Path) -> list[Test]:
 def names_of(test: Test) -> set[str]:
     file = test.command[-1]
     if not test.case:
-        return {test.name, os.path.basename(file), os.path.relpath(file), "scripts"}
+        return {test.name, os.path.basename(file), os.path.relpath(file), "scripts", *test.labels}
     # A test with a parameter is called Instance/Suite.Test/Parameter.
     suite, _, case = test.name.partition(".")
     suites = {suite, suite.partition("/")[2] or suite}
-    return {test.name, test.case, os.path.basename(file), *suites,
+    return {test.name, test.case, os.path.basename(file), *suites, *test.labels,
             *(f"{one}.{case.partition('/')[0]}" for one in suites)}
 
 
@@ -63,13 +65,9 @@ def functions_of(script: Test) -> dict[str, Test]:
     for node in ast.walk(ast.parse(text)):
         if not isinstance(node, ast.FunctionDef) or not node.name.startswith("test_"):
             continue
-        if node.col_offset:  # a method, for unittest
-            arguments = ["-k", f"*.{node.name}"]
-        else:  # a script with its own main() can only run as a whole
-            arguments = [node.name] if "run_tests(" in text else []
         name = f"{script.name}.{node.name}"
         functions[node.name] = functions[name] = dataclasses.replace(
-            script, name=name, command=(*script.command, *arguments))
+            script, name=name, command=(*script.command, node.name))
     return functions
 
 
@@ -85,4 +83,4 @@ def select(tests: list[Test], names: list[str]) -> list[Test]:
             raise UnknownName(f"no C++ test, script or function of a script is called '{name}'"
                               + (f"; similar names: {similar}" if similar else ""))
         selected += known[name]
-    return selected
+    return list(dict.fromkeys(selected))
