@@ -9,13 +9,17 @@ import re
 import select
 import socket
 import subprocess
+import sys
 import tempfile
 import textwrap
 import time
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
-PROGRAMS = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve().parent / "tests"
+sys.path.append(str(HERE.parent))
+import testing  # noqa: E402
+
+PROGRAMS = testing.BUILD / "tests"
 PYTHON = ["/usr/bin/python3", "-BSu"]
 # What we refuse on purpose cannot be compared. sync() would wait for all real disks.
 FIXED_ANSWERS = {
@@ -28,6 +32,11 @@ FIXED_ANSWERS = {
                         for verb in ("get", "set", "list", "remove")),
     "0": "sync",
 }
+
+
+def setUpModule():
+    if platform.machine() != "x86_64":
+        testing.skip("real programs need x86-64")
 
 
 def command_for(command, *settings):
@@ -79,6 +88,7 @@ class Conformance(unittest.TestCase):
         self.assertGreater(len(emulated), 200)
         self.assertEqual(emulated - made - set(" ".join(FIXED_ANSWERS.values()).split()), set())
 
+    @testing.needs("ip")
     def test_ipv6_answers_as_linux_does(self):
         alone = ["unshare", "-rn", "sh", "-c",
                  'ip link set lo up && grep -q lo /proc/net/if_inet6 && exec "$@"', "sh"]
@@ -86,6 +96,7 @@ class Conformance(unittest.TestCase):
             self.skipTest("this computer gives no private network with IPv6")
         self.compare([*alone, *PYTHON, HERE / "probe_ipv6.py"], [*PYTHON, "/probes/probe_ipv6.py"])
 
+    @testing.needs("ip")
     def test_a_listener_of_ipv6_hears_localhost_and_other_machines(self):
         result = python("""
             import socket
@@ -154,6 +165,7 @@ class Conformance(unittest.TestCase):
         self.assertEqual(result.stdout.splitlines(), ["ECONNREFUSED EINVAL 1 EINVAL EINVAL"] * 2 + [
             "ECONNREFUSED ECONNREFUSED 1 1 None", "EINVAL", "ECONNREFUSED ECONNREFUSED"])
 
+    @testing.needs("ip")
     def test_ip_shows_routes(self):
         result = simulate(["sh", "-c", """exec 2>&1; ip route
             for to in 1 127.1.0.2 127.1.0.1 127.0.0.1 '127.1.0.2 from 127.0.0.1'; do
@@ -597,5 +609,5 @@ class PowerLoss(unittest.TestCase):
         self.assertEqual(result.stdout, "4095 ENOSPC 9999\nENOSPC None 1\n")
 
 
-if __name__ == "__main__" and platform.machine() == "x86_64":
-    unittest.main()
+if __name__ == "__main__":
+    testing.main()

@@ -9,7 +9,6 @@ import pathlib
 import re
 import shutil
 import socket
-import sys
 import tarfile
 import tempfile
 from xml.etree import ElementTree
@@ -17,14 +16,16 @@ from xml.etree import ElementTree
 from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, add_images, all_flags,
                      expect, facts_of, make_root, net_frame, releases, run, simulator_json_keys,
                      unpack)
-from cluster import Cluster, run_tests, wait_for
+from cluster import Cluster, wait_for
 from native_client import fields
+import testing
 
-BINARIES = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
+BINARIES = testing.BIN
 PATIENT = ("--timeout-ms", "60000")
 COMPLETE = "the sweep is complete"
 RARE_SERVERS = ("consul", "counter_server", "dqlite-demo", "etcd-3.4.16", "kvrocks", "minio",
                 "nomad", "redis-server-6.2.5", "redis-server-8.8.0", "weed")
+IN_DEBIAN = ("initdb", "java", "pg_basebackup", "postgres", "redis-cli", "redis-server")
 IN_UNSTABLE = ("bash", "curl", "env", "etcd", "etcdctl", "nats-server", "ovs-appctl",
                "ovsdb-client", "ovsdb-server", "ovsdb-tool", "psql", "setpriv", "sh", "valkey-cli",
                "valkey-server")
@@ -151,6 +152,7 @@ def without_log_words(keys):
             for command, some in keys.items()}
 
 
+@testing.needs("redis-server")
 def test_json_keys_of_the_simulator_are_kept():
     for release in releases():
         expect_all_kept(release, without_log_words(facts_of(release)["json_keys"]),
@@ -215,7 +217,9 @@ def releases_with(folder):
 
 
 def releases_with_cluster_files(folder="programs"):
-    return releases_with(folder) if RUNS_PROGRAMS else []
+    if not RUNS_PROGRAMS:
+        testing.skip("real programs need x86-64")
+    return releases_with(folder)
 
 
 def last_result(*words):
@@ -223,6 +227,7 @@ def last_result(*words):
     return json.loads(said.splitlines()[-1])
 
 
+@testing.needs("redis-server")
 def test_capsules_and_scenarios_of_cluster_files_run():
     for release in releases_with_cluster_files():
         home = release / "programs"
@@ -240,6 +245,7 @@ def test_capsules_and_scenarios_of_cluster_files_run():
         expect(result["verdict"] == "ok" or result["violation"]["oracle"] == "expectation", result)
 
 
+@testing.needs("redis-server")
 def test_cluster_files_with_other_promises_fail_before_the_same_judge():
     for release in releases_with_cluster_files("promises"):
         for name, oracle in (("life", "process"), ("rule", "rule"), ("log", "log"),
@@ -252,6 +258,7 @@ def test_cluster_files_with_other_promises_fail_before_the_same_judge():
                    else name != "life" and result["violation"]["oracle"] == "expectation", result)
 
 
+@testing.needs("redis-server", "redis-cli", "redis-check-aof")
 def test_known_and_expect_lines_still_name_their_failures():
     for release in releases_with_cluster_files("failures"):
         with tempfile.TemporaryDirectory() as folder:
@@ -327,9 +334,11 @@ def test_cluster_files_of_the_examples_open():
             stand_ins = pathlib.Path(folder, "build/unstable/usr/bin")
             stand_ins.mkdir(parents=True)
             make_root(stand_ins.parents[1], "true")
-            for program in RARE_SERVERS + IN_UNSTABLE:
+            for program in RARE_SERVERS + IN_DEBIAN + IN_UNSTABLE:
                 shutil.copy(shutil.which("true"), stand_ins / program)
             for path in files:
+                text = path.read_text(encoding="utf-8")
+                path.write_text(text.replace("/usr/lib/postgresql/15/bin/psql", "psql"), "utf-8")
                 run("env", f"PATH={os.environ['PATH']}:{stand_ins}", BINARIES / "tallysim", "list",
                     "--cluster", path)
 
@@ -342,4 +351,4 @@ def test_histories_are_checked():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(BINARIES, globals()))
+    testing.main()

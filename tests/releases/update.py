@@ -9,14 +9,14 @@ import json
 import os
 import pathlib
 import re
-import sys
 import threading
 
 from release import expect, run
-from cluster import Cluster, run_tests, wait_for
+from cluster import Cluster, wait_for
 from expiry_test import Client, ask_all
+import testing
 
-NEW = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve()
+NEW = testing.BIN
 OLD = pathlib.Path(os.environ["TALLY_OLD_BIN_DIR"]).resolve()
 FLAGS = ("--groups", "counter=counters,metadata=records", "--segment-bytes", "1048576",
          "--kept-log-bytes", "0", "--snapshot-log-bytes", "20000")
@@ -167,7 +167,7 @@ def test_an_old_follower_gets_a_snapshot_from_a_new_leader():
 
 def test_transactions_go_on_and_change_their_meaning_after_the_last_update():
     if not OLD_LACKS_LEVEL:
-        return
+        testing.skip("the old release has the new meaning already")
     with MixedCluster() as cluster:
         def zero_exists():
             with Client(cluster.redis_ports[1]) as client:
@@ -209,4 +209,4 @@ def test_the_old_tallyctl_administers_todays_nodes():
 
 
 if __name__ == "__main__":
-    sys.exit(run_tests(NEW, globals()))
+    testing.main()

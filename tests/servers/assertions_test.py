@@ -2,9 +2,8 @@
 """Tests assertions in the format of Antithesis, through its library and through its file."""
 
 import re
-import unittest
 
-from simulated import ClusterTest
+from simulated import ClusterTest, testing
 
 SOON = "starts_within_ms: 100 "
 HEAD = """
@@ -113,4 +112,4 @@ send({"antithesis_setup": {"status": "complete", "details": None}})"""
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

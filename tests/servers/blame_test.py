@@ -3,9 +3,8 @@
 
 import json
 import subprocess
-import unittest
 
-from simulated import BIN
+from simulated import BIN, testing
 from toys import FAST, LOST, ToyTest, fault, operations
 
 
@@ -177,4 +176,4 @@ class Judges(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -7,9 +7,8 @@ import pathlib
 import struct
 import subprocess
 import time
-import unittest
 
-from simulated import BIN, ClusterTest
+from simulated import BIN, ClusterTest, testing
 
 FAST = 'model: "none" election_timeout_ms: 100 survives: [PAUSE, CLOCK_JUMP, SLOW_DISK]\n'
 UNJUDGED = "there is no model, check or assertion, so no answer is judged"
@@ -134,6 +133,7 @@ class BootTest(ClusterTest):
         self.assertEqual(list(self.check_sharing(cluster, range(1, 4))["remarks"]),
                          ["a server ends as may_exit allows, and is started again", UNJUDGED])
 
+    @testing.needs("redis-server")
     def test_without_copies_every_run_boots_and_a_line_says_so(self):
         cluster = self.write("cluster.txtpb", REDIS)
         summary = self.check_sharing(cluster, range(1, 7), preexec_fn=forbid_attaching)
@@ -142,6 +142,7 @@ class BootTest(ClusterTest):
                         "--out", "story.txtpb", preexec_fn=forbid_attaching)
         self.assertRegex(said, r"(?s)(?=.*every run boots anew)(?=.*minimal \(no single)")
 
+    @testing.needs("redis-server")
     def test_an_early_disk_error_is_not_blamed_on_a_refused_call(self):
         cluster = self.write("cluster.txtpb", REDIS.replace(
             'yes" }', 'yes --appendfsync always" ready_when: "Ready to accept" }'))
@@ -157,6 +158,7 @@ class BootTest(ClusterTest):
             fault { kind: PAUSE trigger { at_ms: 100 } duration_ms: 20 target { node: 1 } }
             fault { kind: KILL trigger { at_ms: 700 } duration_ms: 50 target { node: 1 } }""")
 
+    @testing.needs("redis-server")
     def test_shrinking_does_not_depend_on_its_jobs(self):
         stories = []
         for jobs in 1, 3:
@@ -190,4 +192,4 @@ class BootTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -3,9 +3,8 @@
 
 import json
 import os
-import unittest
 
-from simulated import LOST_WRITE, ClusterTest
+from simulated import LOST_WRITE, ClusterTest, testing
 
 IDLE = 'nodes { count: 1 run: "sleep 1000" }\n'
 KV = 'model: "kv"\n'
@@ -112,6 +111,7 @@ class ClusterFileTest(ClusterTest):
                            fault("CLOCK_JUMP", "by_ms: 600000", "role: LEADER"))
         self.assertRegex(trace, "(?s)n1@00:00.*n2@00:10.*n3@00:00")
 
+    @testing.needs("redis-server")
     def test_the_redis_client_knows_every_model_and_final_reads_see_a_loss(self):
         for model, operation in [("kv", 'request: "append k0 a"'),
                                  ("register", 'request: "write k0 1"'),
@@ -165,4 +165,4 @@ class ClusterFileTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

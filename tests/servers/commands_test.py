@@ -6,10 +6,9 @@ import shlex
 import signal
 import subprocess
 import time
-import unittest
 import urllib.request
 
-from simulated import BIN, LOST_WRITE, ClusterTest
+from simulated import BIN, LOST_WRITE, ClusterTest, testing
 
 CLUSTER = "my store/cluster.txtpb"
 REDIS = """nodes { count: 1 run: "redis-server {here}/redis.conf" }
@@ -22,6 +21,7 @@ fault { kind: CRASH trigger { at_ms: 500 } duration_ms: 50 target { node: 1 } }
 """
 
 
+@testing.needs("redis-server")
 class CommandsTest(ClusterTest):
     def setUp(self):
         super().setUp()
@@ -148,4 +148,4 @@ class CommandsTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

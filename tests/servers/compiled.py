@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from simulated import TOP
+from simulated import testing
 from toys import FAST, ToyTest
 
 HEADERS = "".join(f"#include <{name}.h>\n" for name in (
@@ -18,10 +18,11 @@ class CompiledTest(ToyTest):
                        cwd=self.folder, check=True)
 
     def compile_go(self, source):
+        testing.require("go")
         self.write("server.go", source)
         subprocess.run(["go", "build", "-ldflags=-s -w", "-o", "server", "server.go"],
                        cwd=self.folder, check=True,
-                       env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(TOP / "build/go")})
+                       env={**os.environ, "CGO_ENABLED": "0", "GOCACHE": str(testing.BUILD / "go")})
 
     def line_of(self, text):
         source = (self.folder / "server.c").read_text()
@@ -34,5 +35,6 @@ class CompiledTest(ToyTest):
         self.story('cluster: "cluster.txtpb"', 2000)
 
     def gdb(self, run, *commands, flags=(), **how):
+        testing.require("gdb")
         return self.sim("debug", run, *flags, "--", "-nx", "-batch",
                         *(word for one in commands for word in ("-ex", one)), timeout=200, **how)

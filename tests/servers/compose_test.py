@@ -6,11 +6,10 @@ import os
 import re
 import shutil
 import subprocess
-import unittest
 
 from images import folder
 from projects import COMPLETE, REDIS, ProjectTest, after, mount, once, staying
-from simulated import BIN
+from simulated import BIN, testing
 from toys import fault
 
 TELL = {"bin/tell": '#!/bin/sh\necho "$@"\n'}
@@ -378,7 +377,7 @@ class LoadingTest(ProjectTest):
         self.assertIn("read from compose.json", self.sim(*run, env=env))
         self.assertIn("--env cannot change", self.sim(*run, "--env", "A=b", env=env))
 
-    @unittest.skipUnless(shutil.which("docker-compose"), "it is not installed")
+    @testing.needs("docker-compose")
     def test_a_capsule_moves_and_has_no_variable_of_the_shell(self):
         self.write("a/.env", "A=one\n")
         self.write("a/app/run", "[ -e /was ] && echo error: $* && exit 1; :>/was; sleep 999")
@@ -399,4 +398,4 @@ class LoadingTest(ProjectTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -9,12 +9,11 @@ import resource
 import shutil
 import subprocess
 import time
-import unittest
 
 import races_test
 from compiled import CompiledTest
 from computers import ELSEWHERE, command_on
-from simulated import BIN
+from simulated import BIN, testing
 from toys import fault
 
 FEATURES = pathlib.Path("/proc/cpuinfo").read_text().split()
@@ -72,11 +71,13 @@ class SameRunTest(ComputerTest):
             with self.subTest(flag):
                 self.compile(ADDRESSES, flag)
                 self.assertEqual(self.check_elsewhere("cluster.txtpb")["ok"], 2)
+        testing.require("musl-gcc")
         for flag in "-pie", "-static":
             subprocess.run(["musl-gcc", "-w", flag, "server.c", "-o", "server"], cwd=self.folder,
                            check=True)
             self.assertEqual(self.check_elsewhere("cluster.txtpb")["ok"], 2)
 
+    @testing.needs("go", "node")
     def test_go_python_and_node(self):
         self.compile_go('package main\nimport "time"\nfunc main() { println(new([1 << 20]int), '
                         '"is up"); for { time.Sleep(time.Hour) } }')
@@ -287,4 +288,4 @@ class LimitTest(ComputerTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

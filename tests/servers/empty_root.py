@@ -4,11 +4,11 @@ and neither /etc nor /dev. Needs root. TALLY_BIN_DIR has the tallysim to compare
 
 import argparse
 import json
+import os
 import subprocess
-import sys
-import unittest
 
 from luggage import NOBODY, REPLAY, SWEEP, LuggageTest
+from simulated import testing
 
 
 class EmptyRoot(LuggageTest):
@@ -39,6 +39,6 @@ class EmptyRoot(LuggageTest):
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("archive")
+    parser.add_argument("archive", type=os.path.abspath)
     ARGUMENTS = parser.parse_args()
-    unittest.main(argv=sys.argv[:1])
+    testing.main(arguments=[])

@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
 """The end of a process has one class and one name, whatever might excuse it."""
 
-import unittest
-
 from compiled import CompiledTest
+from simulated import testing
 from toys import FAST, fault
 
 FULL = fault("DISK_FULL", 100, more="duration_ms: 100")
@@ -114,4 +113,4 @@ class Ends(CompiledTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

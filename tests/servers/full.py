@@ -5,10 +5,9 @@ import os
 import re
 import shutil
 import subprocess
-import unittest
 
 from images import save_redis
-from simulated import BIN, EXAMPLES, LOST_WRITE, TOP, ClusterTest
+from simulated import BIN, EXAMPLES, LOST_WRITE, TOP, ClusterTest, example, testing
 
 NOBODY = 65534
 
@@ -23,7 +22,7 @@ class FullTest(ClusterTest):
         user = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if os.geteuid() == 0 else {}
         load = self.enterContext(subprocess.Popen(["nice", "sh", "-c", "while :; do :; done"]))
         self.addCleanup(load.kill)
-        summary = self.check_sharing(EXAMPLES / f"{name}.txtpb", range(1, 51), programs=self.folder,
+        summary = self.check_sharing(example(f"{name}"), range(1, 51), programs=self.folder,
                                      copy=self.folder / f"elsewhere/{name}.txtpb", env={}, **user)
         self.assertNotRegex(str(summary["remarks"]), "boots anew")
         self.assertEqual(summary["unsupported"], 0)
@@ -32,9 +31,7 @@ class FullTest(ClusterTest):
     def test_each_language_has_the_same_runs_elsewhere(self):
         for name in "redis", "kvrocks", "etcd", "pysyncobj", "zookeeper":
             with self.subTest(name):
-                if name == "kvrocks" and not shutil.which(name):
-                    self.skipTest("it is not installed")
-                self.check_elsewhere(EXAMPLES / name / "cluster.txtpb")
+                self.check_elsewhere(example(f"{name}/cluster"))
 
     def test_etcd_repeats(self):
         self.check_digests("etcd/cluster")
@@ -65,18 +62,18 @@ class FullTest(ClusterTest):
         self.assertGreaterEqual(self.check_digests("postgresql/cluster")["ok"], 49)
 
     def test_postgresql_passes_while_its_syncs_succeed(self):
-        self.sim("sweep", "--cluster", EXAMPLES / "postgresql/cluster.txtpb", "--seeds", "1..10",
+        self.sim("sweep", "--cluster", example("postgresql/cluster"), "--seeds", "1..10",
                  "--set", "faults.sync_fails=0")
 
     def test_postgresql_bank_repeats(self):
         self.check_digests("postgresql/bank")
 
     def test_a_bank_with_transactions_passes(self):
-        self.sim("sweep", "--cluster", EXAMPLES / "postgresql/bank.txtpb", "--seeds", "1..15")
+        self.sim("sweep", "--cluster", example("postgresql/bank"), "--seeds", "1..15")
 
     def test_postgresql_keeps_each_level_but_not_the_next(self):
         shutil.copytree(EXAMPLES / "postgresql", self.folder, dirs_exist_ok=True)
-        text = (self.folder / "isolation.txtpb").read_text()
+        text = example("postgresql/isolation").read_text()
         for level, claim, anomaly in (("read committed", "read-committed", None),
                                       ("read committed", "snapshot-isolation", "isolation: "),
                                       ("repeatable read", "snapshot-isolation", None),
@@ -92,28 +89,29 @@ class FullTest(ClusterTest):
                     self.sim("sweep", "--cluster", file, "--seeds", "1..5")
 
     def test_a_watch_of_etcd_misses_a_compacted_delete(self):
-        story = self.shrunken_loss(EXAMPLES / "etcd/watch.txtpb", "1..8", "3m",
+        story = self.shrunken_loss(example("etcd/watch"), "1..8", "3m",
                                    "watch: a watch begins at the wrong revision")
         self.assertRegex(story, "(?s)delete k.*compact newest")
 
     def test_a_lost_write_of_pysyncobj_is_found_and_shrunk(self):
-        story = self.shrunken_loss(EXAMPLES / "pysyncobj/cluster.txtpb", "1..60", "5m")
+        story = self.shrunken_loss(example("pysyncobj/cluster"), "1..60", "5m")
         self.assertLessEqual(story.count("fault {"), 3, story)
         self.assertLessEqual(story.count("operation {"), 10, story)
 
+    @testing.needs("redis-server", "redis-check-aof")
     def test_redis_loses_nothing_if_it_always_syncs_and_its_start_repairs(self):
         cluster = self.write("cluster.txtpb", (TOP / "examples/ci/cluster.txtpb").read_text())
         save_redis(self.folder / "server.tar")
         self.sim("sweep", "--cluster", cluster, "--seeds", "1..500",
-                 env={**os.environ, "XDG_CACHE_HOME": str(TOP / "build/cache")})
+                 env={**os.environ, "XDG_CACHE_HOME": str(testing.BUILD / "cache")})
 
     def test_tallyd_passes(self):
         for name in "cluster", "tls":
-            self.sim("sweep", "--cluster", EXAMPLES / f"tallyd/{name}.txtpb", "--seeds", "1..500")
+            self.sim("sweep", "--cluster", example(f"tallyd/{name}"), "--seeds", "1..500")
 
     def test_only_delays_find_the_race_that_is_planted_in_tallyd(self):
         shutil.copy(BIN.parent / "tests/tallyd_racy", self.folder / "tallyd")
-        text = (EXAMPLES / "tallyd/cluster.txtpb").read_text()
+        text = example("tallyd/cluster").read_text()
         file = self.write("racy.txtpb", text.replace('"tallyd ', '"{here}/tallyd '))
         self.sim("sweep", "--cluster", file, "--seeds", "1..100", "--set", "faults.delay_threads=0")
         self.shrunken_loss(file, "1..100", "2m", "CHECK")
@@ -134,7 +132,7 @@ class FullTest(ClusterTest):
             self.assertGreater(summary["work"]["actions"][action]["succeeded"], 0)
 
     def test_a_bank_without_transactions_is_caught_and_shrunk(self):
-        story = self.shrunken_loss(EXAMPLES / "postgresql/broken-bank.txtpb", "1..8", "5m",
+        story = self.shrunken_loss(example("postgresql/broken-bank"), "1..8", "5m",
                                    "rule: the total stays the same")
         self.assertLessEqual(story.count("operation {"), 6, story)
 
@@ -173,22 +171,19 @@ class FullTest(ClusterTest):
                 ("zookeeper/empty-snapshot", "sh", "No snapshot found"),
                 ("zookeeper/stale-read", "sh", LOST_WRITE)):
             with self.subTest(name):
-                if not shutil.which(program):
-                    self.skipTest(f"{program} comes from conda-forge")
-                self.assertIn(words, self.sim("run", "--scenario", EXAMPLES / f"{name}.txtpb",
+                testing.require(program)
+                self.assertIn(words, self.sim("run", "--scenario", example(f"{name}"),
                                               "--trace", "text"))
 
-    @unittest.skipUnless(shutil.which("consul"), "consul comes from conda-forge")
     def test_a_sweep_of_consul_goes_on_past_its_empty_node_id(self):
-        text = (EXAMPLES / "consul/cluster.txtpb").read_text() + 'known: "Failed to setup node ID"'
+        text = example("consul/cluster").read_text() + 'known: "Failed to setup node ID"'
         text += ' known: "it does not end after SIGTERM"'  # see docs/bugs/reports.md
         summary = self.results("sweep", "--cluster", self.write("known.txtpb", text),
                                "--seeds", "1..50", "--set", "disk.written_back=false")[-1]
         self.assertGreater(summary["known"]["Failed to setup node ID"], 0)
 
-    @unittest.skipUnless(shutil.which("weed"), "weed comes from conda-forge")
     def test_seaweedfs_works_only_with_different_ports(self):
-        equal = EXAMPLES / "seaweedfs/cluster.txtpb"
+        equal = example("seaweedfs/cluster")
         run = "run", "--scenario", "no-faults", "--cluster"
         self.assertIn("DeadlineExceeded", self.sim(*run, equal, codes=(2,)))
         ports = " -master.port 933{id} -volume.port 808{id} -filer.port 888{id} -filer "
@@ -196,8 +191,8 @@ class FullTest(ClusterTest):
         self.sim(*run, self.write("different.txtpb", text.replace(":8888", ":8881")))
 
     def test_a_lost_write_of_nats_is_found(self):
-        self.shrunken_loss(EXAMPLES / "nats/cluster.txtpb", "1..30", "1m")
+        self.shrunken_loss(example("nats/cluster"), "1..30", "1m")
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

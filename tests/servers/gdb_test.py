@@ -5,10 +5,9 @@ import os
 import re
 import shutil
 import subprocess
-import unittest
 
 from compiled import CompiledTest
-from simulated import EXAMPLES, TOP
+from simulated import TOP, example, testing
 
 SERVER = r"""
 int value = 7, *pointer = &value, ends[2];
@@ -36,6 +35,7 @@ int main(int count, char **words) {
 """
 
 
+@testing.needs("gdb")
 class GdbTest(CompiledTest):
     def setUp(self):
         super().setUp()
@@ -96,7 +96,7 @@ class GdbTest(CompiledTest):
 
     def test_a_backtrace_of_redis(self):
         text = self.debug("break getGenericCommand", "reverse-continue", "bt", "finish",
-                          run=EXAMPLES / "redis/unsynced-restart.txtpb")
+                          run=example("redis/unsynced-restart"))
         self.assertRegex(text, r"(?s)#0 .*getGenericCommand.*processCommand.*aeMain")
 
     def test_the_manual_shows_real_output(self):
@@ -134,4 +134,4 @@ class GdbTest(CompiledTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

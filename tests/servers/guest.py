@@ -10,11 +10,10 @@ import re
 import subprocess
 import sys
 import tempfile
-import unittest
 
 import images
 from luggage import NOBODY, REPLAY, SWEEP, LuggageTest
-from simulated import BIN, TOP
+from simulated import BIN, TOP, testing
 
 KEPT = TOP / "build/guest"
 AMD = "EPYC-Milan"
@@ -60,6 +59,7 @@ def kernel_of(name):
     return KEPT / name
 
 
+@testing.needs("qemu-system-x86_64", "cpio")
 class Guest(LuggageTest):
     def make_initramfs(self):
         files = images.programs(BIN / "tallysim", "sh", "mount", "setpriv", "cat", "ls")
@@ -113,4 +113,4 @@ if __name__ == "__main__":
     ARGUMENTS = parser.parse_args()
     KEPT.mkdir(parents=True, exist_ok=True)
     KERNEL = kernel_of(ARGUMENTS.kernel)
-    unittest.main(argv=sys.argv[:1])
+    testing.main(arguments=[])

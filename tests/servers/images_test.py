@@ -6,10 +6,10 @@ import pathlib
 import re
 import shutil
 import subprocess
-import unittest
 
 from containers import ContainerTest
 from images import USERS, folder, link, programs, save_redis, tar_of
+from simulated import testing
 from toys import fault
 
 BASE = USERS | programs("sh", "cat", "ls", "sleep", "id", "stat", "chown", "chmod", "setpriv", "mv",
@@ -143,6 +143,7 @@ class ImageTest(ContainerTest):
             check: "sh -c 'ls /answer {{history}} >&2'" """)
         self.assertRegex(self.trace(), "ping -> .?from-image")
 
+    @testing.needs("musl-gcc")
     def test_programs_bring_their_own_loader_or_none(self):
         self.compile(CRASH, "-static")
         self.image({"server": (self.folder / "server").read_bytes()}, Cmd=["/server"])
@@ -158,6 +159,7 @@ class ImageTest(ContainerTest):
                    Cmd=["/server"])
         self.assertEqual(self.printed(), ["is up"])
 
+    @testing.needs("gdb")
     def test_stacks_cores_and_gdb_see_into_an_image(self):
         self.compile(CRASH)
         self.image(programs(str(self.folder / "server")), Cmd=["server", "crash"])
@@ -209,6 +211,7 @@ class ImageTest(ContainerTest):
         text = self.sim("sweep", "--cluster", "cluster.txtpb", "--seeds", "1..2", codes=(5,))
         self.assertRegex(text, "\nunsupported\n  the run does not repeat.*may use RDRAND")
 
+    @testing.needs("redis-server")
     def test_a_capsule_of_redis_travels(self):
         cluster = self.write("a/cluster.txtpb", f"""model: "kv" survives: CRASH
             nodes {{ count: 1 {IMAGE} run: "--protected-mode no --appendonly yes" }}""")
@@ -258,4 +261,4 @@ class ImageTest(ContainerTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -1,9 +1,7 @@
 #!/usr/bin/env python3
 """Tests the model "list-append" in the simulator, and with `tallysim check`."""
 
-import shutil
-import unittest
-
+from simulated import testing
 from toys import FAST, ToyTest, fault, operations
 
 # It reads from a snapshot, and the first of two writers of a list wins.
@@ -99,7 +97,7 @@ class IsolationTest(ToyTest):
                    f'free: true run: "cat {{here}}/history.edn" }} {FAST}{LISTS}')
         self.assertEqual(self.outcome(), "isolation: lost update")
 
-    @unittest.skipUnless(shutil.which("redis-server"), "it needs Redis")
+    @testing.needs("redis-server")
     def test_the_built_in_client(self):
         plan = operations("txn read a append a 1 read a append b 2") + fault("KILL", 100)
         for setting, wanted in ("yes", "ok"), ("no", "isolation: lost write"):
@@ -123,4 +121,4 @@ class IsolationTest(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -6,9 +6,8 @@ import collections
 import json
 import pathlib
 import re
-import unittest
 
-from simulated import ClusterTest
+from simulated import ClusterTest, testing
 
 SMALL = "/usr/bin/python3 -S {here}/small_servers.py"
 FAST = "election_timeout_ms: 100 recovers_within_ms: 2000 "
@@ -56,6 +55,7 @@ class Logs(JudgeTest):
             with self.subTest(flaw):
                 self.assertEqual(self.outcome(self.cluster(flaw)), "log: " + rule)
 
+    @testing.needs("redis-server")
     def test_the_operations_of_a_loss_shrink(self):
         self.assertEqual(self.outcome(REDIS + 'model: "log"'), "ok")
         self.assertEqual(self.shrunk(self.write("kill.txtpb", KILL))["after"]["ops"], 1)
@@ -135,12 +135,14 @@ class OwnRules(JudgeTest):
         self.assertEqual([event["index"] for event in events], list(range(len(events))))
         self.assertIn([["append", "k0", 1], ["r", "k0", None]], [one["value"] for one in events])
 
+    @testing.needs("redis-server")
     def test_the_history_of_a_model_is_one_that_the_checker_reads(self):
         kill = self.write("kill.txtpb", KILL)
         for scenario, code in ("no-faults", 0), (kill, 1):
             self.outcome(REDIS + 'model: "kv"', "--history", "history", scenario=scenario)
             self.sim("check", "history", "--model", "kv", codes=(code,))
 
+    @testing.needs("redis-server")
     def test_a_check_names_its_rule_and_guides_shrinking(self):
         self.write("check.py", """import json, sys
 seen = {}
@@ -161,6 +163,7 @@ for event in map(json.loads, sys.stdin):
         self.assertLess(shrunk["runs"], 40)
         self.assertIn("as expected", self.sim("run", "--scenario", "story.txtpb"))
 
+    @testing.needs("redis-server")
     def test_a_check_that_does_not_work_is_no_success(self):
         for script, words in [("echo oops; exit 3", "code 3.*oops"), ("exec sleep 9999", "not end"),
                               ("echo '{\"broken\": \"a\", \"operations\": [9999]}'", "9999"),
@@ -171,6 +174,7 @@ for event in map(json.loads, sys.stdin):
                              "client: the check program fails")
             self.assertRegex(self.result["violation"]["message"], words)
 
+    @testing.needs("redis-server")
     def test_a_check_may_answer_as_jepsen_does_or_over_several_lines(self):
         for output, outcome in [("{:valid? true}", "ok"), ('{\n"broken": "a"\n}', "rule: a"),
                                 ('{"valid?" : true}', "ok"), ('{:valid? true :a ":b"}', "ok"),
@@ -180,6 +184,7 @@ for event in map(json.loads, sys.stdin):
             cluster = REDIS + 'model: "kv" check: "cat {here}/output"'
             self.assertEqual(self.outcome(cluster), outcome)
 
+    @testing.needs("redis-server")
     def test_what_is_not_judged_is_said(self):
         self.outcome(REDIS + 'request { text: "gett {key}" } request { text: "ping" }')
         self.assertIn("no answer is judged", str(self.result["remarks"]))
@@ -219,4 +224,4 @@ for event in map(json.loads, sys.stdin):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

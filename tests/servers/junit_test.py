@@ -8,10 +8,9 @@ import shlex
 import shutil
 import signal
 import subprocess
-import unittest
 from xml.etree import ElementTree
 
-from simulated import BIN, TOP, ClusterTest
+from simulated import BIN, TOP, ClusterTest, testing
 
 FORGETFUL = ("--cluster", "forgetful/cluster.txtpb")
 LOSS = "always: data <stays> ]]>"
@@ -190,4 +189,4 @@ class JunitTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,9 +2,9 @@
 """A known or admitted failure steps aside, and hides no other."""
 
 import re
-import unittest
 from xml.etree import ElementTree
 
+from simulated import testing
 from toys import IDLE, LOST, ToyTest, fault, operations
 
 # It cannot start again, and with `flaw`, it crashes when it is asked to stop.
@@ -255,4 +255,4 @@ class Admissions(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

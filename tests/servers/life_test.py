@@ -4,9 +4,8 @@ small server that must pass, and one that must be caught."""
 
 import json
 import re
-import unittest
 
-from simulated import LOST_WRITE, ClusterTest
+from simulated import LOST_WRITE, ClusterTest, testing
 
 WAITING = 'clients { count: 1 free: true run: "cat" } model: "none" election_timeout_ms: 100\n'
 SOON = "recovers_within_ms: 3000\n"
@@ -323,4 +322,4 @@ class LifeTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -7,9 +7,8 @@ import re
 import subprocess
 import textwrap
 import time
-import unittest
 
-from simulated import ClusterTest
+from simulated import ClusterTest, testing
 
 HEAD = """
 import errno, os, socket, sys, time
@@ -384,4 +383,4 @@ class FilesAsTyped(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -7,7 +7,7 @@ import tempfile
 from unittest import mock
 
 import images
-from simulated import LOST_WRITE, TOP, ClusterTest
+from simulated import LOST_WRITE, TOP, ClusterTest, testing
 
 REDIS = """nodes { count: 1 image: "redis.tar" run: "--protected-mode no --appendonly yes" }
 model: "kv" election_timeout_ms: 100"""
@@ -19,6 +19,7 @@ SWEEP = "sweep --cluster curious.txtpb --seeds 16..19 --set faults.first_start=0
 NOBODY = 65534
 
 
+@testing.needs("redis-server", "redis-check-aof")
 class LuggageTest(ClusterTest):
     """`root` becomes the other system's root. REPLAY and SWEEP run in its folder /luggage."""
 

@@ -7,9 +7,8 @@ import pty
 import re
 import subprocess
 import sys
-import unittest
 
-from simulated import BIN, TOP
+from simulated import BIN, TOP, testing
 from toys import ToyTest, fault, operations
 
 GOLDEN = pathlib.Path(__file__).parent / "golden"
@@ -166,4 +165,4 @@ class OutputTest(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main(argv=[word for word in sys.argv if word != "--rewrite"])
+    testing.main(arguments=[word for word in sys.argv[1:] if word != "--rewrite"])

@@ -4,10 +4,9 @@
 import os
 import re
 import shlex
-import unittest
 
 from compiled import CompiledTest
-from simulated import BIN
+from simulated import BIN, testing
 
 # Each argument names a test. The output is that of googletest.
 SUITE = r"""
@@ -83,6 +82,7 @@ class OwnTest(CompiledTest):
 
 
 class Failures(OwnTest):
+    @testing.needs("gdb")
     def test_a_flaky_test_shrinks_to_the_line_at_which_a_thread_stands(self):
         output = self.sweep("Flaky", "--out", "found", "--shrink", "100s")
         self.assertRegex(output, r"failed: \d+ seeds \(.*\): My.Flaky")
@@ -131,6 +131,7 @@ class Failures(OwnTest):
         self.assertIn("in every seed", merged)
         self.assertIn("My.Flaky", self.sweep(tests, "--stop-at-first"))
 
+    @testing.needs("gdb")
     def test_the_offered_commands_work(self):
         output = self.sweep("Flaky", "--stop-at-first", "--env", "A=b c")
         seed = re.search(r"explain (\d+)", output)[1]
@@ -232,6 +233,7 @@ class AmongServers(OwnTest):
             nodes { count: 1 run: "redis-server --protected-mode no" ready_when: "Ready to accept" }
             test: "suite" """ + more)
 
+    @testing.needs("redis-server", "redis-cli")
     def test_only_the_servers_are_killed(self):
         script = """
             test ! -e /data/started && touch /data/started || exit 1
@@ -248,6 +250,7 @@ class AmongServers(OwnTest):
         self.sim(*sweep, self.cluster(failing, kills + ' known: "test: TestKep"'), codes=(1,))
         self.sim(*sweep, self.cluster(failing, kills + ' known: "test: TestKept"'), codes=(0, 4))
 
+    @testing.needs("redis-server", "redis-cli")
     def test_a_test_that_ends_before_its_fault_is_vacuous(self):
         self.write("late.txtpb", "params { duration_ms: 9000 } "
                    "fault { kind: KILL trigger { at_ms: 8000 } target { node: 2 } }")
@@ -265,4 +268,4 @@ class AmongServers(OwnTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -1,16 +1,9 @@
 #!/usr/bin/env python3
 """Tests the page of a sweep of real programs."""
 
-import pathlib
-import shutil
-import sys
-import unittest
-
-from simulated import ClusterTest
-
-sys.path.append(str(pathlib.Path(__file__).parent.parent))
-from report_test import Browser  # noqa: E402
-from sweep_page_test import states  # noqa: E402
+from simulated import ClusterTest, testing
+from report_test import Browser
+from sweep_page_test import states
 
 REDIS = """nodes { count: 1 run: "redis-server --protected-mode no" }
 model: "kv" election_timeout_ms: 100 recovers_within_ms: 1000
@@ -28,7 +21,7 @@ class PageTest(ClusterTest):
                  "--out", "found", codes=(code,))
         return (self.folder / "found/index.html").read_text("utf-8")
 
-    @unittest.skipUnless(shutil.which("chromedriver"), "needs Chromium")
+    @testing.needs("chromedriver", "redis-server")
     def test_the_timeline_opens_on_the_failure(self):
         self.page(REDIS, 1)
         browser = Browser()
@@ -40,6 +33,7 @@ class PageTest(ClusterTest):
         self.assertEqual(times, sorted(times))
         self.assertEqual(browser.errors(), [])
 
+    @testing.needs("redis-server")
     def test_lists_only_the_checkers_of_the_cluster_file(self):
         self.assertEqual(states(self.page(REDIS + 'known: "no order"', 4)), {
             "linearizability": "known", "liveness": "inconclusive", "process": "inconclusive"})
@@ -53,4 +47,4 @@ class PageTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -1,15 +1,21 @@
 """What the tests of compose projects share. They write what compose would print."""
 
+import functools
 import json
 import re
 
 from containers import ContainerTest
 from images import USERS, programs, save_tagged
+from simulated import testing
 
-BASE = USERS | programs("bash", "sh", "sleep", "cat", "id", "getent", "flock", "mv", "sync", "ls",
-                        "redis-server", "tail")
 REDIS = {"command": ["redis-server", "--protected-mode", "no"]}
 COMPLETE = """echo '{"antithesis_setup": {"status": "complete"}}' >$ANTITHESIS_SDK_LOCAL_OUTPUT"""
+
+
+@functools.cache
+def base():
+    return USERS | programs("bash", "sh", "sleep", "cat", "id", "getent", "flock", "mv", "sync",
+                            "ls", "redis-server", "tail")
 
 
 def once(script, **keys):
@@ -29,9 +35,10 @@ def mount(source, target, **keys):
             **keys}
 
 
+@testing.needs("redis-server")
 class ProjectTest(ContainerTest):
     def images(self, files=None, **config):
-        save_tagged(self.folder / "images.tar", {"app:latest": (BASE | (files or {}), config)})
+        save_tagged(self.folder / "images.tar", {"app:latest": (base() | (files or {}), config)})
 
     def project(self, fields="", top=None, **services):
         if not (self.folder / "images.tar").exists():

@@ -1,10 +1,8 @@
 #!/usr/bin/env python3
 """Tests DELAY_THREADS on servers that release a lock too early, and on their correct twins."""
 
-import unittest
-
 from compiled import CompiledTest
-from simulated import LOST_WRITE
+from simulated import LOST_WRITE, testing
 from toys import fault
 
 COUNTER = r"""
@@ -156,6 +154,7 @@ class RaceTest(CompiledTest):
                      "by_ms: 50 }" + fault("CRASH", 1000), duration_ms=9000)
         self.assertGreater(self.result["work"]["requests"]["add"]["answered"], 40)
 
+    @testing.needs("gdb")
     def test_gdb_at_the_place_of_delays_changes_nothing(self):
         self.counter(RELOCKS)
         self.sweep("1..6", "--out", "found", code=1)
@@ -176,4 +175,4 @@ class RaceTest(CompiledTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

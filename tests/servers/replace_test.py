@@ -2,8 +2,8 @@
 """The operator replaces members of a cluster file."""
 
 import re
-import unittest
 
+from simulated import testing
 from toys import FAST, ToyTest, at_step, fault
 
 NODE = 'echo "@start$2$(ls)"; : >+data; %s echo is up; sleep 1000'
@@ -87,4 +87,4 @@ class MembersTest(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -4,12 +4,13 @@
 import dataclasses
 import importlib
 import json
+import os
 import re
 import subprocess
 import sys
 import unittest
 
-from simulated import BIN, TOP, ClusterTest
+from simulated import BIN, TOP, ClusterTest, testing
 
 sys.path.append(str(TOP / "bench/search"))
 hunts, real_bugs, sync_mutants = map(importlib.import_module,
@@ -22,7 +23,7 @@ def failure(fingerprint, faults=("CRASH",), strategies=("plain",)):
     return hunts.Failure(7, fingerprint, "", list(faults), list(strategies))
 
 
-@unittest.skipUnless(LIBRARY.exists(), "a build with sanitizers has no library to preload")
+@unittest.skipIf(os.getenv("TALLY_SANITIZE"), "a build with sanitizers has no library to preload")
 class SearchBenchTest(ClusterTest):
     def bench(self, *arguments, code=0):
         done = subprocess.run([sys.executable, "-B", TOP / "bench/search/search_bench.py",
@@ -65,6 +66,7 @@ class SearchBenchTest(ClusterTest):
                                   capture_output=True)
             self.assertEqual(done.returncode, code, mutation)
 
+    @testing.needs("redis-server", "redis-cli")
     def test_correct_servers_pass(self):
         for hunt in sync_mutants.mutant_hunts(self.folder, LIBRARY):
             if not hunt.bugs:
@@ -113,6 +115,7 @@ class SearchBenchTest(ClusterTest):
         self.assertIn("correct/redis is accused", said)
         self.assertIn("add fsync-file-x to SITES", said)
 
+    @testing.needs("redis-server", "redis-cli")
     def test_a_sweep_that_cannot_run_is_no_miss(self):
         said = self.bench("--only", "redis/zeros", "--set", "nothing=1", code=1)
         self.assertRegex(said, "redis/always was not swept: .*nothing")
@@ -138,4 +141,4 @@ class SearchBenchTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -3,8 +3,8 @@
 
 import json
 import random
-import unittest
 
+from simulated import testing
 from toys import IDLE, LOST, ToyTest, fault, operations
 
 FULL = fault("DISK_FULL", 100, more="duration_ms: 200")
@@ -249,4 +249,4 @@ class Operator(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,20 +2,42 @@
 
 import concurrent.futures
 import json
-import os
 import pathlib
 import platform
 import subprocess
+import sys
 import tempfile
 import unittest
 
 from computers import ELSEWHERE, programs_on
 from wrapping import unwrapped
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-BIN = pathlib.Path(os.environ.get("TALLY_BIN_DIR", TOP / "build/release/bin")).resolve()
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+import testing  # noqa: E402
+from testing import BIN, TOP  # noqa: E402
+
 EXAMPLES = TOP / "examples/servers"
 LOST_WRITE = "no order explains what clients saw"
+# What the folders of EXAMPLES need, unless that is only the program with the folder's name.
+NEEDS = {
+    "dqlite": ("dqlite-demo", "curl"),
+    "nats": ("nats-server", "curl"),
+    "ovsdb": (TOP / "build/unstable",),
+    "postgresql": ("/usr/lib/postgresql/15", "python:psycopg2"),
+    "pysyncobj": ("python:pysyncobj",),
+    "redis": ("redis-server", "redis-cli"),
+    "seaweedfs": ("weed",),
+    "tallyd": ("openssl",),
+    "valkey": (TOP / "build/unstable",),
+    "zookeeper": ("/usr/share/java/zookeeper.jar", "python:kazoo"),
+}
+
+
+def example(name):
+    """Returns the file of an example such as redis/cluster, or skips if its server is missing."""
+    server = name.partition("/")[0]
+    testing.require(*NEEDS.get(server, (server,)))
+    return EXAMPLES / f"{name}.txtpb"
 
 
 @unittest.skipUnless(platform.machine() == "x86_64", "real programs need x86-64")

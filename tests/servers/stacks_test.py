@@ -4,10 +4,9 @@
 import re
 import shlex
 import subprocess
-import unittest
 
 from compiled import CompiledTest
-from simulated import EXAMPLES
+from simulated import example, testing
 
 CRASHES = r"""
 char *heap;
@@ -131,6 +130,7 @@ class StackTest(CompiledTest):
         self.assertRegex(self.crash("2"), "panic no room: in main.main$")
         self.assertIn("as it panics:\n    main.main (server.go:5)", self.explain())
 
+    @testing.needs("gdb")
     def test_the_core_of_a_crash_or_an_exit_is_small_and_changes_nothing(self):
         self.compile(CRASHES)
         for how, shown in ("1", "first (pointer=0x0)"), ("x", "exit"):
@@ -145,8 +145,9 @@ class StackTest(CompiledTest):
         self.assertIn("not empty", self.explain("--cores", "x dir"))
         self.assertIn("needs the programs", self.sim("run", "--cores", "new", codes=(2,)))
 
+    @testing.needs("gdb")
     def test_the_core_of_a_wrong_answer_is_from_its_moment(self):
-        text = self.sim("explain", EXAMPLES / "redis/unsynced-restart.txtpb", "--cores", "cores",
+        text = self.sim("explain", example("redis/unsynced-restart"), "--cores", "cores",
                         codes=(1,))
         moment = re.search(r"core file of redis\S+ on n1 at (\S+) ms", text)[1]
         self.assertRegex(text, rf"{moment} ms  client \d .* -> ")
@@ -154,4 +155,4 @@ class StackTest(CompiledTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,8 +2,8 @@
 """Faults at the steps of real programs, and the seeds with a harsh disk."""
 
 import re
-import unittest
 
+from simulated import testing
 from toys import ToyTest, at_step
 
 # It does not start without a state, which it lacks for a moment in each 20th round.
@@ -139,4 +139,4 @@ class StepsTest(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,15 +2,10 @@
 """Tests what tallysim tells about real programs: causes, kinds of crashes, and their activity."""
 
 import re
-import shutil
 import subprocess
-import sys
-import unittest
 
-from simulated import BIN, EXAMPLES, TOP, ClusterTest
-
-sys.path.insert(0, str(TOP / "tests"))
-from report_test import Browser  # noqa: E402
+from simulated import BIN, ClusterTest, example, testing
+from report_test import Browser
 
 TIMES = "election_timeout_ms: 100 recovers_within_ms: 1000\n"
 IDLE_CLIENT = 'clients { count: 1 run: "cat" free: true } model: "none"\n'
@@ -69,7 +64,7 @@ class StoriesTest(ClusterTest):
         return [" ".join(line.split()) for line in lines]
 
     def test_a_lost_write_takes_few_lines_and_marks_its_answer(self):
-        lines = self.told(EXAMPLES / "redis/unsynced-restart.txtpb")
+        lines = self.told(example("redis/unsynced-restart"))
         self.assertLessEqual(len(lines), 12, lines)
         self.assertRegex("\n".join(lines),
                          r"hidden\)\nclient 1 get k0 -> 'a'\nfault 3: n1 loses power for 100 ms\n"
@@ -127,6 +122,7 @@ class StoriesTest(ClusterTest):
         self.write("node.sh", TWO_BUGS.replace("$1 = 1", "$1 = 2"))
         self.assertIn("no vote", self.sim("run", "--scenario", "story.txtpb", codes=(1,)))
 
+    @testing.needs("redis-server")
     def test_the_run_without_faults_shows_a_node_that_does_not_replicate(self):
         self.write("ask.sh", "python3 -Sc 'import ctypes; ctypes.CDLL(None).socket(5, 2, 0)'\n"
                              'exec "$@"')  # AF_APPLETALK
@@ -145,7 +141,7 @@ class StoriesTest(ClusterTest):
         self.assertRegex(self.sim("sweep", *calm, "--seeds", "2..2", "--verbose"), table)
         self.assertEqual(self.results("sweep", *calm, "--seeds", "2..2")[-1]["activity"], activity)
 
-    @unittest.skipUnless(shutil.which("chromedriver"), "needs Chromium")
+    @testing.needs("chromedriver", "redis-server")
     def test_the_report_shows_lines_traffic_and_unsynced_bytes(self):
         self.write("cluster.txtpb", REPLICAS.replace("always", "no"))
         self.sim("report", self.scenario(""), "--out", "run.html")
@@ -166,7 +162,7 @@ class StoriesTest(ClusterTest):
                       tip(2, "prints", "printedBy[2].findLast((one) => one.isError).at"))
         self.assertEqual(browser.errors(), [])
 
-    @unittest.skipUnless(shutil.which("chromedriver"), "needs Chromium")
+    @testing.needs("chromedriver", "redis-server")
     def test_the_report_opens_with_the_requests_that_contradict_each_other(self):
         self.write("cluster.txtpb", TIMES + """model: "kv"
             nodes { count: 1 run: "redis-server --protected-mode no" }""")
@@ -186,4 +182,4 @@ class StoriesTest(ClusterTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,8 +2,8 @@
 """Each strategy finds a small bug that needs it, and leaves the correct twin alone."""
 
 import re
-import unittest
 
+from simulated import testing
 from toys import ToyTest, at_step, fault, operations
 
 REGISTER = 'model: "register" operations: ["read", "write"] '
@@ -182,6 +182,7 @@ class StrategiesTest(ToyTest):
         self.assertIn("value_bytes_max: 5000", self.find("large values", "heavy load"))
         self.assertIn("<damaged-after-3000-bytes>", self.sim("explain", "small", codes=(0, 1)))
 
+    @testing.needs("redis-server")
     def test_redis_returns_the_large_values_of_each_model(self):
         for model in "kv", "register", "set", "queue":
             self.write("cluster.txtpb", 'nodes { count: 1 run: "redis-server --protected-mode no" }'
@@ -237,4 +238,4 @@ class StrategiesTest(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,10 +2,10 @@
 """Tests the commands of test templates for Antithesis."""
 
 import re
-import unittest
 
 from images import save_tagged
-from projects import BASE, COMPLETE, REDIS, ProjectTest, mount, once, staying
+from projects import COMPLETE, REDIS, ProjectTest, base, mount, once, staying
+from simulated import testing
 
 KINDS = ("first_a", "first_b", "singleton_driver_a", "parallel_driver_a", "serial_driver_a",
          "anytime_a", "eventually_a", "finally_a")
@@ -16,7 +16,8 @@ class TemplateTest(ProjectTest):
     def harness(self, commands, fields="", **store):
         files = {f"opt/antithesis/test/v1/{name}": f"#!/bin/bash\n{ASK}{script}\n"
                  for name, script in commands.items()}
-        save_tagged(self.folder / "images.tar", {"app": (BASE, {}), "driver": (BASE | files, {})})
+        save_tagged(self.folder / "images.tar",
+                    {"app": (base(), {}), "driver": (base() | files, {})})
         self.project(fields, driver=staying(f"sleep 40; {COMPLETE}", image="driver"),
                      store=REDIS | store)
 
@@ -138,4 +139,4 @@ class TemplateTest(ProjectTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -9,10 +9,10 @@ import resource
 import shutil
 import subprocess
 import tarfile
-import unittest
 
 from containers import ContainerTest
 from images import add_blob, digest_of, folder, layout, link, programs, tar_of
+from simulated import testing
 
 BASE = programs("sh", "cat", "find", "sleep")
 DISK = {"Volumes": {"/disk": {}}}
@@ -34,6 +34,7 @@ class UnpackingTest(ContainerTest):
         shutil.rmtree(self.cache, ignore_errors=True)
         self.assertEqual(self.script("cat /a", source=f'image: "{name}"'), ["new"])
 
+    @testing.needs("skopeo")
     def test_what_skopeo_writes(self):
         self.image(BASE, {"a": "new\n"}, {"a": "old\n"}, {"a": "new\n"})
         for number, (kind, *flags) in enumerate([
@@ -188,4 +189,4 @@ class UnpackingTest(ContainerTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

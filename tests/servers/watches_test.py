@@ -2,8 +2,8 @@
 """Tests the model "watch", and the watches of a log, on a store with one flaw at a time."""
 
 import json
-import unittest
 
+from simulated import testing
 from toys import ToyTest, fault, operations
 
 # Its revisions are 10, 20 and so on. A flaw is an expression that replaces a `reply`.
@@ -175,4 +175,4 @@ serve(answer if ID == 1 else forward)""")
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -2,8 +2,8 @@
 """A sweep is green only if it did the work that its cluster file asks for."""
 
 import re
-import unittest
 
+from simulated import testing
 from toys import FAST, IDLE, ToyTest, fault, operations
 
 BANK = """request { text: "transfer {key} {key} {small}" } request { text: "balances" }
@@ -272,4 +272,4 @@ class Boots(ToyTest):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()
