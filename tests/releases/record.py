@@ -19,6 +19,7 @@ import tempfile
 
 from release import HERE, RecordedCluster, all_flags, expect, net_frame, run, simulator_json_keys
 from record_failures import record_failures
+from record_projects import record_projects
 
 PATIENT = ("--timeout-ms", "30000")
 # Scenarios that fail with correct nodes, and so give capsules.
@@ -325,6 +326,8 @@ def main():
         facts["sweeps"] = record_sweeps(programs, arguments.source, folder / "sweeps")
     if "tallysim debug" in flags:
         record_failures(programs, folder / "failures")
+    if "--env" in flags["tallysim sweep"]:
+        facts["projects"] = record_projects(programs, folder / "projects")
     facts["greeting"] = greeting(arguments.programs).hex()
     facts |= names_in_scenarios(arguments.programs, arguments.source)
     with tempfile.TemporaryDirectory() as scratch:

@@ -84,7 +84,17 @@ done
 consistency: "eventual"
 admits_after { rule: "an acknowledged write is lost" faults: CRASH }
 """, operations("add k0 1") + KILL, ""),
+    "idle": (REDIS + 'model: "kv"\nvalue_bytes_max: 5000\n', operations("put k0 v1") + KILL
+             + "fault { kind: IDLE trigger { at_ms: 100 } duration_ms: 50 reads: true }\n", ""),
 }
+
+
+def write_known_lines(sweep, said, cluster, path):
+    """Writes the cluster file with the lines that sweeps offer. A run may break several rules."""
+    while line := re.search(r'to set it aside[^:]*:\s+(known: .*\n( +".*\n)*)', said):
+        cluster += line[1]
+        path.write_text(cluster, encoding="utf-8")
+        said = run(*sweep, path.name, codes=(0, 1, 4), cwd=path.parent).stdout
 
 
 def record_failure(tallysim, name, home):
@@ -99,11 +109,7 @@ def record_failure(tallysim, name, home):
         write(".sh", script)
     sweep = (tallysim, "sweep", "--scenario", f"{name}-plan.txtpb", "--seeds", "1..1", "--cluster")
     said = run(*sweep, f"{name}.txtpb", "--out", "found", codes=(1,), cwd=home).stdout
-    # A run may break several rules.
-    while line := re.search(r'to set it aside[^:]*:\s+(known: .*\n( +".*\n)*)', said):
-        cluster += line[1]
-        write("-known.txtpb", cluster)
-        said = run(*sweep, f"{name}-known.txtpb", codes=(0, 1, 4), cwd=home).stdout
+    write_known_lines(sweep, said, cluster, home / f"{name}-known.txtpb")
     # A sweep stores the absolute path, which no later checkout has.
     write(".capsule", (home / "found/seed-1.capsule").read_text("utf-8").replace(f"{home}/", ""))
     shutil.rmtree(home / "found")

@@ -53,6 +53,11 @@ def add_images(home):
     make_root(home / "root", "sh", "sleep")
 
 
+def add_compose_images(home):
+    layer = images.programs("sh", "sleep", "redis-server", "redis-cli")
+    images.save_tagged(home / "images.tar", {"app:latest": (layer, {})})
+
+
 def run(*command, codes=(0,), cwd=None):
     done = subprocess.run([str(word) for word in command], capture_output=True, text=True,
                           stdin=subprocess.DEVNULL, cwd=cwd, check=False, timeout=500)

@@ -13,9 +13,9 @@ import tarfile
 import tempfile
 from xml.etree import ElementTree
 
-from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, add_images, all_flags,
-                     expect, facts_of, make_root, net_frame, releases, run, simulator_json_keys,
-                     unpack)
+from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, add_compose_images,
+                     add_images, all_flags, expect, facts_of, make_root, net_frame, releases, run,
+                     simulator_json_keys, unpack)
 from cluster import Cluster, wait_for
 from native_client import fields
 import testing
@@ -222,8 +222,8 @@ def releases_with_cluster_files(folder="programs"):
     return releases_with(folder)
 
 
-def last_result(*words):
-    said = run(BINARIES / "tallysim", *words, "--json", codes=(0, 1, 4)).stdout
+def last_result(verb, *words, cwd=None):
+    said = run(BINARIES / "tallysim", verb, "--json", *words, codes=(0, 1, 4), cwd=cwd).stdout
     return json.loads(said.splitlines()[-1])
 
 
@@ -293,20 +293,23 @@ def junit_cases(path):
             for case in ElementTree.parse(path).iter("testcase")}
 
 
+def check_merge(home, code):
+    with tempfile.TemporaryDirectory() as folder:
+        said = run(BINARIES / "tallysim", "merge", home, "--json", "--junit", "junit.xml",
+                   codes=(code,), cwd=folder).stdout
+        cases = junit_cases(pathlib.Path(folder, "junit.xml"))
+    expect(cases == junit_cases(home / "junit.xml"), f"{home} has the cases {cases}")
+    present, recorded = ([json.loads(line) for line in text.splitlines()]
+                         for text in (said, (home / "merged.jsonl").read_text("utf-8")))
+    for summary in present[-1], recorded[-1]:
+        summary["never_seen"] = []  # there may be new notes
+    expect(includes(present, recorded), f"{home} is merged into {said}")
+
+
 def test_results_of_sweeps_are_merged_as_before():
     for release in releases_with("sweeps"):
         for name, sweep in facts_of(release)["sweeps"].items():
-            home = release / "sweeps" / name
-            with tempfile.TemporaryDirectory() as folder:
-                said = run(BINARIES / "tallysim", "merge", home, "--json", "--junit", "junit.xml",
-                           codes=(sweep["code"],), cwd=folder).stdout
-                cases = junit_cases(pathlib.Path(folder, "junit.xml"))
-            expect(cases == junit_cases(home / "junit.xml"), f"{home} has the cases {cases}")
-            present, recorded = ([json.loads(line) for line in text.splitlines()]
-                                 for text in (said, (home / "merged.jsonl").read_text("utf-8")))
-            for summary in present[-1], recorded[-1]:
-                summary["never_seen"] = []  # there may be new notes
-            expect(includes(present, recorded), f"{home} is merged into {said}")
+            check_merge(release / "sweeps" / name, sweep["code"])
 
 
 def test_a_sweep_keeps_the_names_in_its_junit_report():
@@ -321,6 +324,47 @@ def test_a_sweep_keeps_the_names_in_its_junit_report():
             lost = {case for case in junit_cases(release / "sweeps" / name / "junit.xml")
                     if case not in cases and not (sweep["code"] and case[1] == COMPLETE)}
             expect(not lost, f"the report of {name} of {release.name} had {lost}, and has {cases}")
+
+
+def check_project(name):
+    """Uses all that a sweep of the project has stored, and sweeps the project again."""
+    for release in releases_with_cluster_files("projects"):
+        with tempfile.TemporaryDirectory() as folder:
+            home = shutil.copytree(release / "projects" / name, pathlib.Path(folder, name))
+            if (home / "compose.yaml").exists():
+                add_compose_images(home)
+            replayed = last_result("replay", home / "found/seed-1.capsule")
+            expect(replayed["outcome"] == "reproduced", replayed)
+            result = last_result("run", home / "found/story-1.txtpb")
+            expect(result["verdict"] == "ok" and "as expected" in result["reason"], result)
+            check_merge(home / "found", 1)
+            arguments = facts_of(release)["projects"][name]
+            run(BINARIES / "tallysim", "sweep", "--junit", "junit.xml", *arguments, codes=(1,),
+                cwd=home)
+            cases = junit_cases(home / "junit.xml")
+            expect(includes(cases, junit_cases(home / "found/junit.xml")), cases)
+            if arguments[-1] == "cluster.txtpb":
+                summary = last_result("sweep", *arguments[:-1], "known.txtpb", cwd=home)
+                expect(any(summary["known"].values()) and not summary["violations"], summary)
+
+
+def test_a_swept_command_keeps_its_failure():
+    check_project("command")
+
+
+@testing.needs("redis-server", "redis-cli")
+def test_a_test_node_keeps_its_failure():
+    check_project("test-node")
+
+
+@testing.needs("redis-server", "redis-cli")
+def test_a_compose_file_keeps_its_failure():
+    check_project("compose")  # without docker-compose, this uses the saved output
+
+
+@testing.needs("redis-server", "redis-cli")
+def test_the_saved_output_of_compose_keeps_the_failure_of_its_template():
+    check_project("template")
 
 
 def test_cluster_files_of_the_examples_open():
