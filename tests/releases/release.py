@@ -158,6 +158,13 @@ def keys_in(output):
     return sorted({key for line in output.splitlines() for key in walk(json.loads(line), "")})
 
 
+def with_enough_seeds(command):
+    """Returns the words of a recorded command. Only one in five seeds makes the forgetful server
+    fail, so the recorded seeds might all pass once their runs change.
+    """
+    return command.replace("--seeds 1..12", "--seeds 1..64").split()
+
+
 def simulator_json_keys(binaries, release):
     """Returns the keys in the JSON output of tallysim, for each command."""
     commands = ("run --scenario figure-8", "sweep --scenario figure-8 --seeds 1..2", "list",
@@ -165,8 +172,9 @@ def simulator_json_keys(binaries, release):
     if RUNS_PROGRAMS and pathlib.Path(release, "promises").exists():
         commands += ("run --scenario promises/log-shrunken.txtpb", "replay promises/life.capsule",
                      "sweep --cluster sweeps/forgetful/cluster.txtpb --seeds 1..12")
-    return {f"tallysim {command}": keys_in(run(binaries.resolve() / "tallysim", *command.split(),
-                                               "--json", codes=(0, 1, 4), cwd=release).stdout)
+    return {f"tallysim {command}":
+            keys_in(run(binaries.resolve() / "tallysim", *with_enough_seeds(command), "--json",
+                        codes=(0, 1, 4), cwd=release).stdout)
             for command in commands}
 
 

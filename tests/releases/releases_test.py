@@ -15,7 +15,7 @@ from xml.etree import ElementTree
 
 from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, add_compose_images,
                      add_images, all_flags, expect, facts_of, make_root, net_frame, releases, run,
-                     simulator_json_keys, unpack)
+                     simulator_json_keys, unpack, with_enough_seeds)
 from cluster import Cluster, wait_for
 from native_client import fields
 import testing
@@ -317,8 +317,9 @@ def test_a_sweep_keeps_the_names_in_its_junit_report():
         for name, sweep in facts_of(release)["sweeps"].items():
             with tempfile.TemporaryDirectory() as folder:
                 report = pathlib.Path(folder, "junit.xml")
-                run(BINARIES / "tallysim", "sweep", *sweep["arguments"].split(), "--junit", report,
-                    codes=(sweep["code"],), cwd=release / "sweeps")
+                run(BINARIES / "tallysim", "sweep", *with_enough_seeds(sweep["arguments"]),
+                    "--stop-at-first", "--junit", report, codes=(sweep["code"],),
+                    cwd=release / "sweeps")
                 cases = junit_cases(report)
             # The last case is left out if no run is ok, and the runs of seeds may change.
             lost = {case for case in junit_cases(release / "sweeps" / name / "junit.xml")

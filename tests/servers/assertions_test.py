@@ -54,19 +54,18 @@ class AssertionsTest(ClusterTest):
             with self.subTest(way):
                 cluster = self.cluster(FORGETFUL, way, SOON + "survives: [CRASH, PAUSE]")
                 # Only a boot that does not end with its files written back can show this.
-                story = self.shrunken_loss(cluster, "1..32", "1m",
-                                           "assertion: the disk: keeps its data")
+                story = self.shrunken_loss(cluster, "1m", "assertion: the disk: keeps its data")
                 self.assertEqual(story.count("fault {"), 1)
                 self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
                                  r'(?s)power loss.*false at store.py:7 in load, with {"size": 0}')
 
     def test_shards_merge_their_tables(self):
         cluster = self.cluster(FORGETFUL, more=SOON + "survives: [CRASH]")
-        # The bug lies in what the boot leaves unsynced.
-        sweep = "sweep", "--cluster", cluster, "--seeds", "1..6", "--set", "disk.written_back=false"
+        # The bug lies in what the boot leaves unsynced. Two in three seeds find it.
+        sweep = "sweep", "--cluster", cluster, "--seeds", "1..12", "--set=disk.written_back=false"
         for shard in "1/2", "2/2":
             said = self.sim(*sweep, "--shard", shard, "--out", "found", "--verbose", codes=(0, 1))
-        self.assertRegex(said, r"untested +0 +3  sometimes: pigs fly")
+        self.assertRegex(said, r"untested +0 +6  sometimes: pigs fly")
         merged = self.results("merge", "found", codes=(1,))[-1]
         whole = self.results(*sweep, codes=(1,))[-1]
         self.assertEqual(merged["properties"], whole["properties"])

@@ -119,10 +119,9 @@ class Stories(ToyTest):
             if [ -e started ]; then cat a1 a2 a3 a4 a5 a6 a7; [ -d s ] || exit 1; fi 2> /dev/null
             : > started; sync; for i in 1 2 3 4 5 6 7; do echo > a$i; done
             mkdir -p s/t; echo > s/t/meta.inf; sleep 99""")
-        stories = [self.sim("explain", "--cluster", "cluster.txtpb",
-                            self.story(fault("CRASH", 100) + f"seed: {seed}"), codes=(0, 1))
-                   for seed in range(1, 5)]
-        self.assertRegex("".join(stories), "undoes the creation of /data/s, with .*t/meta.inf")
+        plan = self.story(fault("CRASH loses: EVERYTHING", 100))
+        story = self.sim("explain", "--cluster", "cluster.txtpb", plan, codes=(1,))
+        self.assertRegex(story, "undoes the creation of /data/s, with .*t/meta.inf")
 
 
 class Judges(ToyTest):

@@ -17,7 +17,7 @@ model: "kv" election_timeout_ms: 100 recovers_within_ms: 1000
 NEVER_SYNCS = "protected-mode no\nappendonly yes\nappendfsync no\n"
 LOSS = """params { duration_ms: 600 }
 fault { kind: STALL_THREADS trigger { at_ms: 100 } duration_ms: 20 target { node: 1 } }
-fault { kind: CRASH trigger { at_ms: 500 } duration_ms: 50 target { node: 1 } }
+fault { kind: CRASH loses: EVERYTHING trigger { at_ms: 500 } duration_ms: 50 target { node: 1 } }
 """
 
 
@@ -67,7 +67,7 @@ class CommandsTest(ClusterTest):
         self.assertIn("redis.conf has changed", self.sim(*replay, codes=(4,)))
 
     def test_shrinking_takes_few_runs_and_drops_a_needless_harsh_disk(self):
-        self.write("my store/loss.txtpb", LOSS.replace("CRASH", "KILL"))
+        self.write("my store/loss.txtpb", LOSS.replace("CRASH loses: EVERYTHING", "KILL"))
         self.write("my store/redis.conf", "protected-mode no\n")
         found, capsule = self.failure("--set", "disk.harsh=true")
         self.assertIn("does not need disk.harsh", found["violation"]["message"])

@@ -9,7 +9,7 @@ import subprocess
 
 from images import folder
 from projects import COMPLETE, REDIS, ProjectTest, after, mount, once, staying
-from simulated import BIN, testing
+from simulated import BIN, ENOUGH_SEEDS, testing
 from toys import fault
 
 TELL = {"bin/tell": '#!/bin/sh\necho "$@"\n'}
@@ -385,8 +385,8 @@ class LoadingTest(ProjectTest):
         self.write("a/compose.yaml", "services: " + json.dumps({"web": service}))
         self.images()
         shutil.move(self.folder / "images.tar", self.folder / "a")
-        text = self.sim("sweep", "--cluster", "a/compose.yaml", "--env", "B", "--seeds", "1..20",
-                        "--stop-at-first", "--out", "a/found", codes=(1,),
+        text = self.sim("sweep", "--cluster", "a/compose.yaml", "--env", "B", "--seeds",
+                        ENOUGH_SEEDS, "--stop-at-first", "--out", "a/found", codes=(1,),
                         env=os.environ | {"A": "secret", "B": "two", "C": "secret"})
         self.assertIn("error: one two", text)
         shutil.move(self.folder / "a", self.folder / "b")

@@ -83,18 +83,18 @@ class FullTest(ClusterTest):
                 file = self.write("claim.txtpb", text.replace("repeatable read", level).replace(
                     "snapshot-isolation", claim))
                 if anomaly:
-                    story = self.shrunken_loss(file, "1..2", "3m", anomaly)
+                    story = self.shrunken_loss(file, "3m", anomaly)
                     self.assertIn(story.count("operation {"), (2, 3), story)
                 else:
                     self.sim("sweep", "--cluster", file, "--seeds", "1..5")
 
     def test_a_watch_of_etcd_misses_a_compacted_delete(self):
-        story = self.shrunken_loss(example("etcd/watch"), "1..8", "3m",
+        story = self.shrunken_loss(example("etcd/watch"), "3m",
                                    "watch: a watch begins at the wrong revision")
         self.assertRegex(story, "(?s)delete k.*compact newest")
 
     def test_a_lost_write_of_pysyncobj_is_found_and_shrunk(self):
-        story = self.shrunken_loss(example("pysyncobj/cluster"), "1..60", "5m")
+        story = self.shrunken_loss(example("pysyncobj/cluster"), "5m")
         self.assertLessEqual(story.count("fault {"), 3, story)
         self.assertLessEqual(story.count("operation {"), 10, story)
 
@@ -114,7 +114,7 @@ class FullTest(ClusterTest):
         text = example("tallyd/cluster").read_text()
         file = self.write("racy.txtpb", text.replace('"tallyd ', '"{here}/tallyd '))
         self.sim("sweep", "--cluster", file, "--seeds", "1..100", "--set", "faults.delay_threads=0")
-        self.shrunken_loss(file, "1..100", "2m", "CHECK")
+        self.shrunken_loss(file, "2m", "CHECK")
         self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
                          r"stands still for \d+ ms in tally::PosixDisk::work")
 
@@ -132,7 +132,7 @@ class FullTest(ClusterTest):
             self.assertGreater(summary["work"]["actions"][action]["succeeded"], 0)
 
     def test_a_bank_without_transactions_is_caught_and_shrunk(self):
-        story = self.shrunken_loss(example("postgresql/broken-bank"), "1..8", "5m",
+        story = self.shrunken_loss(example("postgresql/broken-bank"), "5m",
                                    "rule: the total stays the same")
         self.assertLessEqual(story.count("operation {"), 6, story)
 
@@ -191,7 +191,7 @@ class FullTest(ClusterTest):
         self.sim(*run, self.write("different.txtpb", text.replace(":8888", ":8881")))
 
     def test_a_lost_write_of_nats_is_found(self):
-        self.shrunken_loss(example("nats/cluster"), "1..30", "1m")
+        self.shrunken_loss(example("nats/cluster"), "1m")
 
 
 if __name__ == "__main__":

@@ -217,10 +217,9 @@ class ImageTest(ContainerTest):
             nodes {{ count: 1 {IMAGE} run: "--protected-mode no --appendonly yes" }}""")
         save_redis(self.folder / "a/image.tar")
         self.check_sharing(cluster, range(1, 4))
-        self.assertIn("no order explains", self.sim("sweep", "--cluster", cluster, "--seeds",
-                                                    "1..12", "--out", "a/found", codes=(1,)))
+        found = self.first_loss(cluster, out="a/found")
         moved = (self.folder / "a").rename(self.folder / "any other place")
-        capsule = min(moved.glob("found/*.capsule"))
+        capsule = moved / "found" / found.name
         (unpacked,) = [one for one in self.cache.glob("tally/images/*") if one.is_dir()]
         name = "the image sha256:" + unpacked.name
         self.assertCountEqual(re.findall(r'input {\s*name: "(.*?)"', capsule.read_text()),

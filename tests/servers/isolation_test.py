@@ -42,7 +42,7 @@ class IsolationTest(ToyTest):
 
     def test_a_write_skew_is_found_shrunk_and_drawn(self):
         self.database('isolation: "serializable" survives: [PAUSE]')
-        story = self.shrunken_loss("cluster.txtpb", "1..6", "1m", "isolation: G2-item")
+        story = self.shrunken_loss("cluster.txtpb", "1m", "isolation: G2-item")
         self.assertIn(story.count("operation {"), (2, 3), story)
         self.assertRegex(self.sim("explain", "story.txtpb", codes=(0, 1)),
                          "T2 is client .*\n +T1 comes before T2, because")

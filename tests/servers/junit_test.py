@@ -52,7 +52,8 @@ class JunitTest(ClusterTest):
         return self.write(name, "".join(json.dumps(line) + "\n" for line in lines))
 
     def test_each_property_has_one_case_and_a_failed_one_has_its_story(self) -> None:
-        cases = self.report("sweep", *FORGETFUL, "--seeds", "1..4", "--out", "found",
+        # One seed must fail and one must pass. Two in three fail.
+        cases = self.report("sweep", *FORGETFUL, "--seeds", "1..24", "--out", "found",
                             "--set", "disk.written_back=false", "--shrink", "2m", code=1)
         self.assertEqual({name: child.tag for name, child in cases.items()}, {
             LOSS: "failure", "always: it starts": "system-out", "sometimes: pigs fly": "skipped",
@@ -105,7 +106,7 @@ class JunitTest(ClusterTest):
         self.assertIn("| no <config>", str(self.report(*calm, code=1)[COMPLETE].text))
         self.write("forgetful/server.sh", """[[ -e /data/old ]] && exec perl -e 'semget(0, 1, 0)'
                                              : >/data/old; sync; exec sleep 1000""")
-        cases = self.report("sweep", *FORGETFUL, "--seeds", "1..4", code=5)
+        cases = self.report("sweep", *FORGETFUL, "--seeds", "1..8", code=5)  # 90 % restart it
         self.assertEqual(cases["unsupported runs"].tag, "error")
         self.assertRegex(str(cases["unsupported runs"].text), r"semget.*\nreplay: tallysim run")
 

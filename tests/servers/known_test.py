@@ -4,7 +4,7 @@
 import re
 from xml.etree import ElementTree
 
-from simulated import testing
+from simulated import ENOUGH_SEEDS, testing
 from toys import IDLE, LOST, ToyTest, fault, operations
 
 # It cannot start again, and with `flaw`, it crashes when it is asked to stop.
@@ -44,7 +44,8 @@ class Known(ToyTest):
         self.assertEqual(len(lines), 1)
         known = lines.pop()
         self.fragile(known + ' known: "pigs fly"')
-        text = self.sweep("1..12", "--out", "found", "--shrink", "5s", "--junit", "junit.xml")
+        # One seed must pass, and one in four does.
+        text = self.sweep("1..32", "--out", "found", "--shrink", "5s", "--junit", "junit.xml")
         self.assertRegex(text, r"0 violations.*, [1-9]\d* known\n")
         self.assertIn('remark: known: "pigs fly" has set no run aside', text)
         self.assertCountEqual([path.name for path in (self.folder / "found").iterdir()],
@@ -53,7 +54,7 @@ class Known(ToyTest):
         self.assertRegex(self.sim("merge", "found", "--verbose"), r"known, \d+ times?: process")
         self.assertIn("does not start again", self.outcome(fault("KILL", 100)))
         self.fragile(known, flaw="kill -SEGV $$")
-        self.assertIn("a process crashes", self.sweep("1..12", code=1))
+        self.assertIn("a process crashes", self.sweep(ENOUGH_SEEDS, "--stop-at-first", code=1))
 
     def test_the_printed_line_hides_no_similar_failure(self):
         def sweep(failure, known, code):
@@ -135,7 +136,7 @@ class Known(ToyTest):
     def test_a_fault_that_always_leads_to_a_known_failure_is_not_tested(self):
         self.shell("trap 'echo panic: no stop; exit 2' TERM; echo is up; "
                    "while sleep 0.05; do :; done", 'survives: [STOP, PAUSE] known: "no stop"')
-        self.assertRegex(self.sweep("1..12"),
+        self.assertRegex(self.sweep("1..64"),  # one in six seeds has a stop
                          r"not tested, because a known failure follows: fault_stop \((\d+) of \1\)")
 
     def test_a_stop_soon_after_a_refused_call_is_not_blamed_on_it(self):

@@ -5,7 +5,7 @@ small server that must pass, and one that must be caught."""
 import json
 import re
 
-from simulated import LOST_WRITE, ClusterTest, testing
+from simulated import ENOUGH_SEEDS, LOST_WRITE, UNTIL_FOUND, ClusterTest, testing
 
 WAITING = 'clients { count: 1 free: true run: "cat" } model: "none" election_timeout_ms: 100\n'
 SOON = "recovers_within_ms: 3000\n"
@@ -139,7 +139,7 @@ class LifeTest(ClusterTest):
         self.sweep(cluster("true"), "1..20", 0)
         self.sweep(cluster(IDLE), "1..20", 0, "--set", "faults.first_start=0")
         self.assertIn("faults in its first start stop the cluster",
-                      self.sweep(cluster(IDLE), "1..20", 1))
+                      self.sweep(cluster(IDLE), ENOUGH_SEEDS, 1, *UNTIL_FOUND))
         self.sim("shrink", min(self.folder.glob("found/*.capsule")), "--out", "story.txtpb")
         story = (self.folder / "story.txtpb").read_text()
         self.assertEqual((story.count("fault {"), story.count("first_start: true")), (1, 1), story)
@@ -162,7 +162,7 @@ class LifeTest(ClusterTest):
                       self.trace(cluster("true"), fault("ACTION", more='action: "lock"'), 2))
         summary = self.sweep(cluster("touch tidy"), "1..20", 4)
         self.assertRegex(summary, r"compact +[1-9]\d* +0 +\d+\n +look +0 +[1-9]")
-        self.sweep(cluster("touch broken"), "1..20", 1)
+        self.sweep(cluster("touch broken"), ENOUGH_SEEDS, 1, *UNTIL_FOUND)
         self.sim("shrink", min(self.folder.glob("found/*.capsule")), "--out", "story.txtpb")
         story = (self.folder / "story.txtpb").read_text()
         self.assertEqual(re.findall(r"kind: (\w+)", story), ["ACTION", "KILL"], story)
@@ -182,10 +182,10 @@ class LifeTest(ClusterTest):
             "UPGRADE", more="target { node: 2 } target { node: 3 } period_ms: 10")
         steps = re.findall(r"(n\d) +(gets SIGTERM|\| up again)", self.trace(cluster("true"), plan))
         self.assertEqual([node for node, _ in steps], ["n1", "n1", "n2", "n2", "n3", "n3"])
-        self.assertIn("a node is upgraded", self.sweep(cluster("true"), "1..8", 0))
+        self.assertIn("a node is upgraded", self.sweep(cluster("true"), "1..14", 0))  # in 58 %
         self.assertIn("error: old format",
                       self.sweep(cluster("[ ! -e old ] || { echo error: old format; exit 1; }"),
-                                 "1..8", 1))
+                                 ENOUGH_SEEDS, 1, *UNTIL_FOUND))
 
     def store(self, mode, copies=True):
         self.write("store.py", STORE)
@@ -287,7 +287,7 @@ class LifeTest(ClusterTest):
 
     def test_one_kind_can_be_left_out(self):
         fragile = nodes(run=f"mkdir /tmp/once || exit 1; {IDLE}") + WAITING
-        self.sweep(fragile, "1..20", 1)
+        self.sweep(fragile, ENOUGH_SEEDS, 1, *UNTIL_FOUND)
         self.sweep(fragile + "does_not_survive: [KILL, STOP, DISK_FULL, SYNC_FAILS]", "1..20", 0)
 
     def test_a_parameter_that_would_be_ignored_is_refused(self):

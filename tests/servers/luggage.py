@@ -7,7 +7,7 @@ import tempfile
 from unittest import mock
 
 import images
-from simulated import LOST_WRITE, TOP, ClusterTest, testing
+from simulated import TOP, ClusterTest, testing
 
 REDIS = """nodes { count: 1 image: "redis.tar" run: "--protected-mode no --appendonly yes" }
 model: "kv" election_timeout_ms: 100"""
@@ -34,10 +34,7 @@ class LuggageTest(ClusterTest):
 
         images.save_redis(self.folder / "redis.tar")
         self.write("redis.txtpb", REDIS)
-        found = self.results("sweep", "--cluster", "redis.txtpb", "--seeds", "1..20", "--out",
-                             "found", codes=(1,))
-        seed = min(one["seed"] for one in found if "seed" in one and LOST_WRITE in str(one))
-        shutil.copy(self.folder / f"found/seed-{seed}.capsule", self.folder / "redis.capsule")
+        shutil.copy(self.first_loss("redis.txtpb"), self.folder / "redis.capsule")
 
         self.compile_server(self.folder / "curious")
         images.save(self.folder / "curious.tar", images.programs(self.folder / "curious"),

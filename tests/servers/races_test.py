@@ -2,7 +2,7 @@
 """Tests DELAY_THREADS on servers that release a lock too early, and on their correct twins."""
 
 from compiled import CompiledTest
-from simulated import LOST_WRITE, testing
+from simulated import ENOUGH_SEEDS, LOST_WRITE, testing
 from toys import fault
 
 COUNTER = r"""
@@ -80,23 +80,23 @@ class RaceTest(CompiledTest):
         self.compile(COUNTER % add, *flags)
         self.cluster(faults)
 
-    def story_of_race(self, seeds="1..6"):
-        scenario = self.shrunken_loss("cluster.txtpb", seeds, "2m")
+    def story_of_race(self):
+        scenario = self.shrunken_loss("cluster.txtpb", "2m")
         self.assertEqual((scenario.count("fault {"), scenario.count("file: ")), (1, 1), scenario)
         return self.sim("explain", "story.txtpb", codes=(1,))
 
     def test_a_default_sweep_finds_a_race_and_names_its_line(self):
         self.counter(RELOCKS, "-O2",
                      faults="does_not_survive: [CRASH, CRASH_ALL, CRASH_POINT, KILL, STOP]")
-        self.assertRegex(self.story_of_race("1..20"),
+        self.assertRegex(self.story_of_race(),
                          rf"stands still for \d+ ms in add \(server.c:{self.line_of(RELOCKS)}\)")
         self.sweep("1..20", "--set", "faults.delay_threads=0")
 
     def test_a_write_after_the_last_unlock_in_a_stripped_program(self):
         for linking in "-fno-plt", "-static":
             self.counter("LOCK value = total + by; UNLOCK total = value;", "-s", linking)
-            self.assertRegex(self.sweep("1..8", "--stop-at-first", code=1),
-                             rf"seed \d: .*{LOST_WRITE}")
+            self.assertRegex(self.sweep(ENOUGH_SEEDS, "--stop-at-first", code=1),
+                             rf"seed \d+: .*{LOST_WRITE}")
 
     def test_a_hot_lock_in_the_same_wrapper_hides_no_race(self):
         self.counter("for (int i = 0; i < 200; ++i) { take(); give(); } "
@@ -157,8 +157,7 @@ class RaceTest(CompiledTest):
     @testing.needs("gdb")
     def test_gdb_at_the_place_of_delays_changes_nothing(self):
         self.counter(RELOCKS)
-        self.sweep("1..6", "--out", "found", code=1)
-        capsule = min((self.folder / "found").glob("*.capsule"))
+        capsule = self.first_loss("cluster.txtpb")
         digest = self.results("replay", capsule, codes=(1,))[-1]["digest"]
         text = self.gdb(capsule, "break add", *["reverse-continue"] * 6,
                         *["stepi 60", "continue"] * 3, "delete", "continue")

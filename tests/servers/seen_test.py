@@ -198,10 +198,10 @@ class Doubts(ToyTest):
             self.shell(f"[ -e started ] && {script}; : > started; echo is up; sleep 99",
                        "survives: [KILL, PAUSE]")
 
-        restarting("exit 1")
+        restarting("exit 1")  # three in four seeds fail
         failed = {one.get("seed") for one in self.results(
-            "sweep", "--cluster", "cluster.txtpb", "--seeds", "1..12", codes=(1,))}
-        stuck = next(seed for seed in range(2, 13) if seed in failed and seed - 1 not in failed)
+            "sweep", "--cluster", "cluster.txtpb", "--seeds", "1..40", codes=(1,))}
+        stuck = next(seed for seed in range(2, 41) if seed in failed and seed - 1 not in failed)
         restarting("while :; do i=0; while [ $i != 3000 ]; do i=$((i + 1)); done; [ -e f ]; done")
         self.assertIn(f"seed {stuck}: undecided: the run seems stuck",
                       self.sweep(f"{stuck - 1}..{stuck}", "--for", "6s", code=4))

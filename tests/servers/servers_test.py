@@ -36,7 +36,7 @@ class ServersTest(ClusterTest):
                           ("linearizability", "process", "liveness"))
 
     def test_a_lost_write_of_redis_is_found_shrunk_and_explained(self):
-        story = self.shrunken_loss(example("redis/cluster"), "1..12", "100s")
+        story = self.shrunken_loss(example("redis/cluster"), "100s")
         self.assertEqual(story.count("fault {"), 1, story)
         self.assertLessEqual(story.count("operation {"), 2, story)
         self.assertIn("incr.aof", self.sim("explain", "story.txtpb", codes=(0, 1)))

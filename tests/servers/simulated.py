@@ -18,6 +18,12 @@ from testing import BIN, TOP  # noqa: E402
 
 EXAMPLES = TOP / "examples/servers"
 LOST_WRITE = "no order explains what clients saw"
+# A change of the simulator may give every seed another run. With this many seeds, a sweep misses a
+# failure that 5 % of all seeds have after only one in 28,000 such changes.
+SEARCH_SEEDS_MAX = 200
+ENOUGH_SEEDS = f"1..{SEARCH_SEEDS_MAX}"
+# With several jobs, real time would decide which failure is the first.
+UNTIL_FOUND = "--stop-at-first", "--jobs", 1
 # What the folders of EXAMPLES need, unless that is only the program with the folder's name.
 NEEDS = {
     "dqlite": ("dqlite-demo", "curl"),
@@ -94,12 +100,20 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual(self.missed_cpuid_count(cluster), 0)
         return summary
 
-    def shrunken_loss(self, cluster, seeds, time, words=LOST_WRITE):
+    def first_loss(self, cluster, words=LOST_WRITE, out="found"):
+        """Sweeps past other failures until one has these words, and returns its capsule."""
+        seed = 0
+        while seed < SEARCH_SEEDS_MAX:
+            found = self.results("sweep", "--cluster", cluster, "--out", out, "--seeds",
+                                 f"{seed + 1}..{SEARCH_SEEDS_MAX}", *UNTIL_FOUND, codes=(1,))
+            failures = [one for one in found if "seed" in one]
+            self.assertTrue(failures, found)
+            seed = failures[-1]["seed"]
+            if words in str(failures[-1]):
+                return self.folder / out / f"seed-{seed}.capsule"
+        self.fail(f"no failure has '{words}'")
+
+    def shrunken_loss(self, cluster, time, words=LOST_WRITE):
         """Sweeps, shrinks the first wrong answer into story.txtpb, and returns that text."""
-        found = self.results("sweep", "--cluster", cluster, "--seeds", seeds, "--out", "found",
-                             codes=(1,))
-        losses = [one["seed"] for one in found if "seed" in one and words in str(one)]
-        self.assertTrue(losses, found)
-        self.sim("shrink", f"found/seed-{min(losses)}.capsule", "--for", time,
-                 "--out", "story.txtpb")
+        self.sim("shrink", self.first_loss(cluster, words), "--for", time, "--out", "story.txtpb")
         return (self.folder / "story.txtpb").read_text()

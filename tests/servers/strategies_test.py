@@ -166,7 +166,7 @@ class StrategiesTest(ToyTest):
         self.python('serve(lambda *words: "ok")', 'request { text: "ping" } survives: KILL',
                     count=3)
         traces = (self.sim("run", "--cluster", "cluster.txtpb", "--seed", seed, "--trace", "text",
-                           codes=(0, 4)) for seed in range(1, 30))
+                           codes=(0, 4)) for seed in range(1, 400))
         before, silence, after = re.split(
             "let the clients rest", next(one for one in traces if "the clients rest" in one))
         self.assertRegex(before, r"kill n2, n3 ")

@@ -5,7 +5,7 @@ import re
 
 from images import save_tagged
 from projects import COMPLETE, REDIS, ProjectTest, base, mount, once, staying
-from simulated import testing
+from simulated import SEARCH_SEEDS_MAX, testing
 
 KINDS = ("first_a", "first_b", "singleton_driver_a", "parallel_driver_a", "serial_driver_a",
          "anytime_a", "eventually_a", "finally_a")
@@ -53,6 +53,11 @@ class TemplateTest(ProjectTest):
     def test_each_kind_keeps_its_rules(self):
         self.harness({f"main/{name}": "ask ping; sleep 1" for name in (*KINDS, "helper_a")})
         starts = [one for seed in range(1, 13) for one in self.check_order(self.seed(seed))]
+        # Only 35 % of the seeds have a singleton.
+        for seed in range(13, SEARCH_SEEDS_MAX):
+            if len(dict(starts)) >= len(KINDS):
+                break
+            starts += self.check_order(self.seed(seed))
         self.assertEqual({name for name, _ in starts}, set(KINDS))
         self.assertTrue(any(name in beside for name, beside in starts))
         summary = self.check_sharing("cluster.txtpb", range(1, 5))["work"]["commands"]
@@ -77,7 +82,7 @@ class TemplateTest(ProjectTest):
                                      "until ask incrby n 0; do sleep 1; done\n"
                                      "((${answer//[!0-9]} >= ${#all[@]})) || ! echo error: lost"},
                      "survives: KILL")
-        story = self.shrunken_loss("cluster.txtpb", "1..3", "1m", "eventually_count: error lost")
+        story = self.shrunken_loss("cluster.txtpb", "1m", "eventually_count: error lost")
         self.assertEqual((story.count("fault {"), story.count("request:")), (1, 1))
         self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
                          r"(?s)driver +starts main/parallel_driver_add.*kill store")

@@ -152,7 +152,7 @@ serve(answer if ID == 1 else forward)""")
     def test_a_sweep_finds_a_lost_delete_and_shrinks_it(self):
         self.store("' '.join(one for one in reply.split() if '=nil' not in one)",
                    WATCH + " survives: [PAUSE]")
-        story = self.shrunken_loss("cluster.txtpb", "1..6", "1m", "a watch skips an event")
+        story = self.shrunken_loss("cluster.txtpb", "1m", "a watch skips an event")
         self.assertLessEqual(story.count("operation {"), 3, story)
 
     def test_the_followers_of_a_log(self):

@@ -3,7 +3,7 @@
 
 import re
 
-from simulated import testing
+from simulated import ENOUGH_SEEDS, testing
 from toys import FAST, IDLE, ToyTest, fault, operations
 
 BANK = """request { text: "transfer {key} {key} {small}" } request { text: "balances" }
@@ -112,7 +112,8 @@ class Requests(ToyTest):
                     sys.exit("it has restarted" if len(seen - {{"unknown"}}) > 1 else 0)""")
                 file = self.folder / "cluster.txtpb"
                 file.write_text(file.read_text().replace("clients {", "clients { free: true"))
-                self.assertIn(words, self.sweep("1..6", "--set", "boot_seed=1", "--set",
+                seeds = (ENOUGH_SEEDS, "--stop-at-first") if code == 1 else ("1..6",)
+                self.assertIn(words, self.sweep(*seeds, "--set", "boot_seed=1", "--set",
                                                 "duration_ms=500", code=code))
                 if code == 1:
                     self.check_sharing("cluster.txtpb", range(1, 5))
@@ -256,17 +257,18 @@ class Boots(ToyTest):
                 return register(*words)
             serve(answer)
         """, REGISTER + "survives: [PAUSE] keys: 1", nodes="")
-        self.assertIn("no order explains", self.sweep("1..64", "--stop-at-first", code=1))
+        self.assertIn("no order explains", self.sweep(ENOUGH_SEEDS, "--stop-at-first", code=1))
 
     def test_most_boots_end_with_their_files_written_back(self):
         self.write("cluster.txtpb", FAST + """model: "none" survives: [CRASH] nodes { count: 1
             run: "sh -c '[ -e id -a ! -s id ] && exit 1; [ -e id ] || echo 7 > id;"
                  " sync .; sleep 99'" }""")
         crash = fault("CRASH", 100)
-        for value, wanted in ("true", {"ok"}), ("false", {"ok", "process"}):
+        # In 15 % of the seeds, the unsynced file survives anyway.
+        for value, count, wanted in ("true", 12, {"ok"}), ("false", 64, {"ok", "process"}):
             self.assertEqual({self.outcome(crash, "--seed", seed, "--set", "boot_seed=1", "--set",
                                            f"disk.written_back={value}").split(":")[0]
-                              for seed in range(1, 13)}, wanted)
+                              for seed in range(1, count + 1)}, wanted)
         failed = self.summary("1..64", code=1)["violations"]
         self.assertLess(failed, 16)
 
