@@ -106,7 +106,7 @@ def record_project(tallysim, home, arguments, files):
     planned = ["--scenario", "plan.txtpb", "--seeds", "1..1"]
     # A capsule stores the PATH and the HOME of a command.
     path = f"/usr/bin:/bin:{pathlib.Path(shutil.which('docker-compose')).parent}"
-    said = run("env", "-i", "HOME=/home/user", f"XDG_CACHE_HOME={home.parent}/cache",
+    said = run("env", "-i", "HOME=/nonexistent", f"XDG_CACHE_HOME={home.parent}/cache",
                f"PATH={path if 'compose.yaml' in files else '/usr/bin:/bin'}", tallysim, "sweep",
                "--out", "found", "--shrink", "1m", *planned, *arguments, codes=(1,),
                cwd=home).stdout

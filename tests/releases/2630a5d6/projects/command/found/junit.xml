@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="tallysim --scenario plan.txtpb --env 'NOTE=a note' -- sh test.sh" tests="1" failures="1" errors="0" time="0.141">
-<testsuite name="tallysim --scenario plan.txtpb --env 'NOTE=a note' -- sh test.sh" tests="1" failures="1" errors="0" skipped="0" time="0.141">
+<testsuites name="tallysim --scenario plan.txtpb --env 'NOTE=a note' -- sh test.sh" tests="1" failures="1" errors="0" time="0.213">
+<testsuite name="tallysim --scenario plan.txtpb --env 'NOTE=a note' -- sh test.sh" tests="1" failures="1" errors="0" skipped="0" time="0.213">
 <testcase classname="tallysim --scenario plan.txtpb --env 'NOTE=a note' -- sh test.sh: violations" name="test: saves in time" time="0">
 <failure message="saves in time fails">1 of 1 run failed in this way.
 seed 1: saves in time fails

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="tallysim --cluster compose.yaml --env LOCK=pid --scenario plan.txtpb" tests="1" failures="1" errors="0" time="0.723">
-<testsuite name="tallysim --cluster compose.yaml --env LOCK=pid --scenario plan.txtpb" tests="1" failures="1" errors="0" skipped="0" time="0.723">
+<testsuites name="tallysim --cluster compose.yaml --env LOCK=pid --scenario plan.txtpb" tests="1" failures="1" errors="0" time="1.037">
+<testsuite name="tallysim --cluster compose.yaml --env LOCK=pid --scenario plan.txtpb" tests="1" failures="1" errors="0" skipped="0" time="1.037">
 <testcase classname="tallysim --cluster compose.yaml --env LOCK=pid --scenario plan.txtpb: violations" name="process: a server does not start again: error the pid file exists" time="0">
 <failure message="web (n3) exits with the code 1, 0 ms after its restart. Its first error: error: the pid file exists">1 of 1 run failed in this way.
 seed 1: web (n3) exits with the code 1, 0 ms after its restart. Its first error: error: the pid file exists

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" time="1.045">
-<testsuite name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" skipped="0" time="1.045">
+<testsuites name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" time="1.032">
+<testsuite name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" skipped="0" time="1.032">
 <testcase classname="tallysim --cluster cluster.txtpb --scenario plan.txtpb: violations" name="client: a test command fails: main/eventually_get: error the key is lost" time="0">
 <failure message="on driver (n1), main/eventually_get exits with the code 1. Its output: error: the key is lost">1 of 1 run failed in this way.
 seed 1: on driver (n1), main/eventually_get exits with the code 1. Its output: error: the key is lost

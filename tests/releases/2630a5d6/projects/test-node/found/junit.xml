@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<testsuites name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" time="0.610">
-<testsuite name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" skipped="0" time="0.610">
+<testsuites name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" time="0.624">
+<testsuite name="tallysim --cluster cluster.txtpb --scenario plan.txtpb" tests="1" failures="1" errors="0" skipped="0" time="0.624">
 <testcase classname="tallysim --cluster cluster.txtpb --scenario plan.txtpb: violations" name="test: TestKept" time="0">
 <failure message="TestKept fails">1 of 1 run failed in this way.
 seed 1: TestKept fails
