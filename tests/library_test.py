@@ -120,6 +120,9 @@ class LibraryTest(unittest.TestCase):
         run("cmake", "--build", "build", "--parallel", os.cpu_count(), cwd=cls.example)
         for program in "lockd", "lockctl", "locksim":
             shutil.copy(cls.example / "build" / program, cls.original)
+        # The default linker has now been tested. lld is three times as fast for the variants.
+        if testing.installed("ld.lld"):
+            run("cmake", "-B", "build", "-DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld", cwd=cls.example)
 
     @classmethod
     def build(cls, *programs):
