@@ -13,8 +13,8 @@
 #include <cstring>
 
 #include "sim/process/allowance.h"
-#include "sim/process/kernel.h"
-#include "sim/process/tasks.h"
+#include "sim/process/kernel/kernel.h"
+#include "sim/process/tracer/tasks.h"
 
 namespace tally::sim {
 namespace os {

@@ -6,9 +6,9 @@
 #include <filesystem>
 
 #include "core/check.h"
-#include "sim/process/calls.h"
-#include "sim/process/kernel.h"
-#include "sim/process/socket.h"
+#include "sim/process/calls/calls.h"
+#include "sim/process/kernel/kernel.h"
+#include "sim/process/sockets/socket.h"
 
 namespace tally::sim {
 namespace os {

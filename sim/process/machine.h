@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "core/types.h"
-#include "sim/process/addresses.h"
-#include "sim/process/container.h"
+#include "sim/process/base/addresses.h"
+#include "sim/process/base/container.h"
 #include "sim/process/image/image.h"
 #include "sim/world/scene.h"
 #include "sim/world/step.h"

@@ -9,7 +9,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "sim/process/real_fd.h"
+#include "sim/process/tracer/real_fd.h"
 
 namespace tally::sim {
 namespace {

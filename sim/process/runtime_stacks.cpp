@@ -6,7 +6,7 @@
 #include <sstream>
 
 #include "sim/process/elf/go_table.h"
-#include "sim/process/kernel.h"
+#include "sim/process/kernel/kernel.h"
 
 namespace tally::sim {
 namespace os {

@@ -1,5 +1,5 @@
 #ifndef TALLY_WITHOUT_PROGRAMS
-#include "sim/process/tasks.h"
+#include "sim/process/tracer/tasks.h"
 
 #include <gtest/gtest.h>
 #include <unistd.h>

@@ -6,8 +6,8 @@
 
 #include "core/text.h"
 #include "sim/page/page.h"
-#include "sim/process/address_space.h"
 #include "sim/process/elf/binary.h"
+#include "sim/process/tracer/address_space.h"
 #include "sim/world/trace_line.h"
 
 namespace tally::sim::os {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "sim/process/debugger/journey.h"
-#include "sim/process/kernel.h"
+#include "sim/process/kernel/kernel.h"
 
 namespace tally::sim::os {
 

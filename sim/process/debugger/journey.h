@@ -6,7 +6,7 @@
 #include <span>
 #include <vector>
 
-#include "sim/process/tracee.h"
+#include "sim/process/tracer/tracee.h"
 
 namespace tally::sim::os {
 

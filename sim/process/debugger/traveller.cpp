@@ -3,8 +3,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "sim/process/address_space.h"
 #include "sim/process/elf/binary.h"
+#include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
 namespace {

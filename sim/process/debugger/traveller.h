@@ -3,7 +3,7 @@
 #pragma once
 
 #include "sim/process/debugger/gdb_stub.h"
-#include "sim/process/turn.h"
+#include "sim/process/kernel/turn.h"
 
 namespace tally::sim::os {
 

@@ -1,0 +1,216 @@
+// Mappings of files, and memory that processes share. AddressSpace answers for private memory.
+#include <sys/mman.h>
+#include <sys/shm.h>
+#include <sys/syscall.h>
+
+#include <cstring>
+#include <set>
+
+#include "sim/process/calls/calls.h"
+#include "sim/process/tracer/address_space.h"
+
+namespace tally::sim::os {
+namespace {
+
+int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protection,
+                 uint32_t flags, int number, uint64_t offset) {
+  require((flags & MAP_HUGETLB) == 0, ENOMEM);
+  const bool is_shared = (flags & MAP_SHARED) != 0;
+  Arguments arguments{address,      size,  protection, flags & ~uint32_t{MAP_LOCKED},
+                      ~uint64_t{0}, offset};
+  if ((flags & MAP_ANONYMOUS) != 0 || call.file(number)->type() == S_IFCHR) {  // as /dev/zero
+    if ((flags & MAP_POPULATE) != 0 && (protection & PROT_WRITE) != 0) {
+      enforce_memory_limit(call.kernel, size);
+      if (!call.thread.task) return 0;
+    }
+    arguments[3] |= MAP_ANONYMOUS;
+    if (!is_shared) return call.task.space().map(call.task, arguments);
+    // With a file behind it, a copy of the machine can get memory of its own.
+    call.process.has_shared_memory = true;
+    const auto memory = std::make_shared<RealFd>(RealFd::in_memory());
+    require(memory->resize(size + -size % kPageBytes) == 0, ENOMEM);
+    call.kernel.note_mapping(memory);
+    arguments[5] = offset % kPageBytes;
+    return call.task.space().map(call.task, arguments, memory.get(), true);
+  }
+  const auto file = call.file<PlainFile>(number, ENODEV);
+  require(file->content != nullptr, ENODEV);
+  require(file->can_read(), EACCES);
+  if (is_shared) call.kernel.files.prepare_shared_mapping(file->inode);
+  // The file may have been copied since it was opened.
+  if (file->inode->data) file->content = file->inode->data;
+  // mprotect() can make the mapping writable later.
+  const bool may_write = is_shared && file->can_write();
+  MappedFile* mapped = call.kernel.note_mapping(file->content, file->inode->name);
+  if ((protection & PROT_EXEC) != 0) call.process.code->listed_version = 0;
+  if (may_write && mapped != nullptr) {
+    call.process.has_shared_memory = true;
+    mapped->written = file->inode;
+    file->inode->stored.errors_seen_by_mappings = file->seen_error_count;
+    call.kernel.volume.watch_mapping(file->inode);
+  }
+  return call.task.space().map(call.task, arguments, file->content.get(), may_write);
+}
+
+std::optional<Mapping> mapping_at(const Call& call, Address address) {
+  require(address % kPageBytes == 0, EINVAL);
+  for (const Mapping& mapping : call.task.mappings()) {
+    if (address >= mapping.begin && address < mapping.end) return mapping;
+  }
+  return std::nullopt;
+}
+
+int64_t sys_msync(const Call& call, Address address, size_t size, int flags) {
+  const int how = flags & ~MS_INVALIDATE;
+  require(address % kPageBytes == 0 && (how == 0 || how == MS_SYNC || how == MS_ASYNC), EINVAL);
+  size_t mapped_bytes = 0;
+  std::vector<std::function<int64_t()>> syncs;
+  for (const Mapping& one : call.task.mappings()) {
+    const Address begin = std::max(address, one.begin);
+    const Address end = std::min(address + size, one.end);
+    if (begin >= end) continue;
+    mapped_bytes += end - begin;
+    if (how != MS_SYNC || !one.is_shared()) continue;
+    const MappedFile* mapped = call.kernel.file_of(one);
+    const InodePtr file = mapped != nullptr ? mapped->written.lock() : nullptr;
+    if (!file) continue;
+    const SyncScope scope{true, one.offset + begin - one.begin, one.offset + end - one.begin};
+    syncs.push_back(call.begin_sync(file, scope, {file, &file->stored.errors_seen_by_mappings}, 0));
+  }
+  return call.wait_for_disk([syncs, is_whole = mapped_bytes == size]() mutable -> int64_t {
+    for (; !syncs.empty(); syncs.pop_back()) {
+      if (const int64_t result = syncs.back()()) return result;
+    }
+    return is_whole ? 0 : -ENOMEM;
+  });
+}
+
+int64_t sys_madvise(const Call& call, Address address, size_t size, uint32_t advice) {
+  switch (advice) {
+    case MADV_FREE:  // would take effect when the real computer needs memory
+    case MADV_DONTNEED: {
+      const int64_t result = call.task.inject(SYS_madvise, {address, size, MADV_DONTNEED});
+      call.task.space().breakpoints.patch_again(call.task, {address, page_up(address + size)});
+      return result;
+    }
+    case MADV_DONTFORK:
+    case MADV_DOFORK:
+    case MADV_WIPEONFORK:
+    case MADV_KEEPONFORK: return call.task.inject(SYS_madvise, {address, size, advice});
+    case MADV_REMOVE: return -EOPNOTSUPP;
+    default: return advice <= 23 ? 0 : -EINVAL;  // mere hints
+  }
+}
+
+int sys_mincore(const Call& call, Address address, size_t size, Address out) {
+  require(mapping_at(call, address).has_value() && size >> 40 == 0, ENOMEM);
+  call.task.write(out, std::string((size + kPageBytes - 1) / kPageBytes, '\1'));
+  return 0;
+}
+
+int sys_memfd_create(const Call& call, Text name, int flags) {
+  const InodePtr file = call.kernel.files.make(Inode::Place::kMemory, S_IFREG | 0777);
+  file->name = "memfd:" + name;
+  return call.process.add(std::make_shared<PlainFile>(call.kernel, O_RDWR, file),
+                          flags & int{MFD_CLOEXEC});
+}
+
+// ---- The shared memory of System V
+
+SharedSegment& shared_segment(const Call& call, int id) {
+  require(call.kernel.shared_segments.contains(id), EINVAL);
+  return call.kernel.shared_segments[id];
+}
+
+int sys_shmget(const Call& call, int key, size_t size, int flags) {
+  for (const auto& [id, segment] : call.kernel.shared_segments) {
+    if (key == IPC_PRIVATE || segment.key != key) continue;
+    require((flags & IPC_CREAT) == 0 || (flags & IPC_EXCL) == 0, EEXIST);
+    return size <= segment.file->size ? id : -EINVAL;
+  }
+  require(key == IPC_PRIVATE || (flags & IPC_CREAT) != 0, ENOENT);
+  require((flags & SHM_HUGETLB) == 0, ENOMEM);
+  const InodePtr file = call.kernel.files.make(Inode::Place::kMemory, S_IFREG | 0600);
+  call.kernel.files.resize(file, size);
+  const int id = static_cast<int>(file->number);
+  call.kernel.shared_segments[id] = {key, file};
+  return id;
+}
+
+int64_t sys_shmat(const Call& call, int id, Address address, int flags) {
+  const Inode& file = *shared_segment(call, id).file;
+  call.process.has_shared_memory = true;
+  const uint64_t protection = PROT_READ | ((flags & SHM_RDONLY) != 0 ? 0 : PROT_WRITE);
+  const uint64_t how = MAP_SHARED | (address != 0 ? MAP_FIXED_NOREPLACE : 0);
+  call.kernel.note_mapping(file.data);
+  return call.task.space().map(call.task, {address, file.size, protection, how}, file.data.get(),
+                               true);
+}
+
+int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
+  const SharedSegment segment = shared_segment(call, id);
+  if (command == IPC_RMID) {
+    call.kernel.shared_segments.erase(id);
+    return 0;
+  }
+  if (command != IPC_STAT) call.kernel.lack(fmt::format("shmctl {}", command), EINVAL);
+  shmid_ds facts;
+  std::memset(&facts, 0, sizeof facts);
+  const Owner owner = call.process.user.owner_of(*segment.file);
+  facts.shm_perm.uid = facts.shm_perm.cuid = owner.user;
+  facts.shm_perm.gid = facts.shm_perm.cgid = owner.group;
+  facts.shm_segsz = segment.file->size;
+  const uint64_t number = segment.file->data->inode_number();
+  for (const auto& thread : call.kernel.threads) {
+    if (!thread->task || thread->tid != thread->process->pid) continue;
+    for (const Mapping& mapping : thread->task->mappings()) {
+      facts.shm_nattch += mapping.inode == number && mapping.is_shared();
+    }
+  }
+  return call.give(out, facts);
+}
+
+}  // namespace
+
+MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name) {
+  if (!data->is_in_memory()) return nullptr;
+  // munmap() does not reach the kernel, so we look from time to time which files are still mapped.
+  if (mapped_files.size() > 2 * mapped_count_after_cleaning + 16) {
+    std::set<uint64_t> seen_memories;
+    std::set<uint64_t> numbers;
+    for (const auto& thread : threads) {
+      if (!thread->task || !seen_memories.insert(thread->process->memory_id).second) continue;
+      for (const Mapping& mapping : thread->task->mappings()) numbers.insert(mapping.inode);
+    }
+    std::erase_if(mapped_files, [&](const auto& entry) {
+      return !numbers.contains(entry.first) && entry.second.data.use_count() == 1;
+    });
+    mapped_count_after_cleaning = mapped_files.size();
+  }
+  data->make_own();
+  return &mapped_files.try_emplace(data->inode_number(), MappedFile{data, name}).first->second;
+}
+
+const MappedFile* Kernel::file_of(const Mapping& mapping) const {
+  const auto found = mapped_files.find(mapping.inode);
+  return found == mapped_files.end() || !mapping.name.starts_with("/memfd:") ? nullptr
+                                                                             : &found->second;
+}
+
+void add_memory_calls(CallTable& table) {
+  table.add("mmap", sys_mmap);
+  table.add("msync", sys_msync);
+  table.add("madvise", sys_madvise);
+  table.add("mincore", sys_mincore);
+  table.add("memfd_create", sys_memfd_create);
+  table.add("shmget", sys_shmget);
+  table.add("shmat", sys_shmat);
+  table.add("shmctl", sys_shmctl);
+  table.add("shmdt", [](const Call& call, Address address) {
+    const std::optional<Mapping> mapping = mapping_at(call, address);
+    require(mapping && mapping->begin == address, EINVAL);
+    return call.task.space().unmap(call.task, address, mapping->end - address);
+  });
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,162 @@
+#include "sim/process/kernel/kernel.h"
+
+#include <sys/mman.h>
+
+#include <algorithm>
+
+#include "core/check.h"
+#include "sim/process/sockets/socket.h"
+
+namespace tally::sim::os {
+
+Kernel::Kernel(MachineOptions given)
+    : options(std::move(given)),
+      clock_file(std::make_shared<RealFd>(RealFd::in_memory())),
+      volume(*this),
+      files(*this) {
+  // Each simulated file takes a descriptor of the simulator.
+  rlimit descriptors{};
+  getrlimit(RLIMIT_NOFILE, &descriptors);
+  descriptors.rlim_cur = std::min<rlim_t>(descriptors.rlim_max, 1 << 20);
+  setrlimit(RLIMIT_NOFILE, &descriptors);
+
+  clock_file->write(0, std::string(kPageBytes, '\0'));
+  map_clock();
+  sockets = std::make_shared<Sockets>(*this);
+  all_kernels().push_back(this);
+}
+
+Kernel::~Kernel() {
+  options.on_line = nullptr;  // its owner may be half destroyed
+  options.on_sdk_line = nullptr;
+  commands.clear();
+  end_all();
+  munmap(clock, kPageBytes);
+  std::erase(all_kernels(), this);
+}
+
+std::vector<Kernel*>& all_kernels() {
+  static std::vector<Kernel*> all;
+  return all;
+}
+
+void Kernel::map_clock() {
+  clock_file->make_own();
+  void* page = mmap(clock, kPageBytes, PROT_READ | PROT_WRITE,
+                    MAP_SHARED | (clock != nullptr ? MAP_FIXED : 0), clock_file->get(), 0);
+  must(reinterpret_cast<long>(page), "map its clock");
+  clock = static_cast<ClockPage*>(page);
+}
+
+std::string Kernel::host_name() const {
+  if (options.container) return options.container->host_name;
+  return options.number < options.host_names.size()
+             ? options.host_names[options.number].substr(
+                   0, options.host_names[options.number].find(' '))
+             : "localhost";
+}
+
+std::string Kernel::random_bytes(size_t count) {
+  std::string bytes;
+  while (bytes.size() < count) bytes += bytes_of(draw(Stream::kRandomBytes, ++random_count));
+  bytes.resize(count);
+  return bytes;
+}
+
+void Kernel::set_uptime(int64_t seconds) {
+  CHECK(processes.empty());
+  const int64_t shift_ns = (seconds - now_ns() / kSecondNs) * kSecondNs;
+  origin_ns += shift_ns;
+  clock->monotonic_ns += shift_ns;
+  clock->wall_offset_ns -= shift_ns;
+  for (auto& entry : first_refusals) entry.second.ns += shift_ns;
+}
+
+uint64_t Kernel::inode_number(OpenFile& file) {
+  if (file.own_number == 0) file.own_number = ++own_number_count;
+  return file.own_number;
+}
+
+uint64_t Kernel::file_size_max(uint64_t needed) {
+  CHECK(current != nullptr);
+  Process& process = *current->process;
+  const uint64_t most = process.limit(RLIMIT_FSIZE).rlim_cur;
+  if (needed <= most) return most;
+  queue_signal(*this, process, current, signal_info(SIGXFSZ, SI_USER, process));
+  throw Errno{EFBIG};
+}
+
+std::shared_ptr<Timer> Kernel::make_timer() {
+  std::erase_if(timers, [](const auto& timer) { return timer.expired(); });
+  auto timer = std::make_shared<Timer>();
+  timers.push_back(timer);
+  return timer;
+}
+
+void Kernel::remark(const std::string& text) const {
+  if (options.on_remark) options.on_remark(text);
+}
+
+MachineObserver& Kernel::observer() const {
+  static MachineObserver nobody;
+  return options.observer != nullptr ? *options.observer : nobody;
+}
+
+void Kernel::lack(const std::string& what, int error) {
+  if (++lacks[what] == 1) remark("the simulator lacks " + what);
+  throw Errno{error};
+}
+
+int Kernel::refuse(const std::string& what, int error) {
+  const int command = current != nullptr ? current->process->command : 0;
+  refusals[what] = std::max(refusals[what], ++refusals_by_command[{command, what}]);
+  if (command == 0) refusal_errors[what] = error;
+  first_refusals.try_emplace(what, Moment{call_count, now_ns(), disk_trouble_count});
+  return -error;
+}
+
+namespace {
+
+bool is_recent(const Kernel& kernel, const Kernel::Moment& when) {
+  return kernel.call_count <= when.call_count + 1000 &&
+         kernel.now_ns() <= when.ns + kSecondNs / 10 &&
+         kernel.disk_trouble_count <= when.disk_trouble_count;
+}
+
+}  // namespace
+
+void Kernel::forget_recent_refusals() {
+  std::erase_if(first_refusals, [&](const auto& one) { return is_recent(*this, one.second); });
+}
+
+bool Kernel::does_without(const std::string& what) const {
+  const auto first = first_refusals.find(what);
+  return first != first_refusals.end() && !is_recent(*this, first->second) &&
+         refusal_errors.contains(what) && !lacks.contains(what);
+}
+
+void Kernel::blame_recent_refusals() {
+  for (const auto& [what, when] : first_refusals) {
+    if (!is_recent(*this, when)) continue;
+    ++lacks[what];
+    remark("the program fails just after it has found that the simulator lacks " + what);
+  }
+}
+
+std::string excerpt(std::string_view bytes) {
+  std::string text = "\"";
+  for (const char byte : bytes) {
+    if (text.size() > 120) return text + "\"...";
+    const size_t special = std::string_view("\n\r\t\"\\\0", 6).find(byte);
+    if (special != std::string_view::npos) {
+      text += {'\\', "nrt\"\\0"[special]};
+    } else if (byte >= ' ' && byte <= '~') {
+      text += byte;
+    } else {
+      text += fmt::format("\\x{:02x}", static_cast<uint8_t>(byte));
+    }
+  }
+  return text + '"';
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,190 @@
+// The beginning and the end of processes and threads, and their descriptors.
+#include <sys/wait.h>
+
+#include "core/check.h"
+#include "sim/process/kernel/kernel.h"
+
+namespace tally::sim::os {
+
+Descriptor& Process::descriptor(int number) {
+  const auto found = descriptors.find(number);
+  require(found != descriptors.end(), EBADF);
+  return found->second;
+}
+
+int Process::add(FilePtr file, bool closes_on_exec, int least) {
+  // Without gaps, there is no need to walk over thousands of descriptors.
+  const auto count = static_cast<int>(descriptors.size());
+  if (count > least && descriptors.rbegin()->first == count - 1) least = count;
+  int number = least;
+  for (auto at = descriptors.find(least); at != descriptors.end() && at->first == number; ++at) {
+    ++number;
+  }
+  require(static_cast<rlim_t>(number) < limit(RLIMIT_NOFILE).rlim_cur, EMFILE);
+  descriptors[number] = {std::move(file), closes_on_exec};
+  return number;
+}
+
+void Process::close(int number) {
+  // POSIX: closing any descriptor of a file ends all locks that the process has on it.
+  if (const InodePtr& inode = descriptor(number).file->inode) {
+    std::erase_if(inode->locks, [&](const FileLock& lock) { return lock.owner == this; });
+  }
+  descriptors.erase(number);
+}
+
+rlimit Process::limit(int resource) const {
+  if (const auto set = limits.find(resource); set != limits.end()) return set->second;
+  switch (resource) {
+    case RLIMIT_NOFILE: return {16384, 65536};
+    case RLIMIT_STACK: return {8 << 20, 8 << 20};
+    case RLIMIT_CORE: return {0, RLIM_INFINITY};
+    default: return {RLIM_INFINITY, RLIM_INFINITY};
+  }
+}
+
+std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
+  auto process = std::make_shared<Process>();
+  static_cast<Heritage&>(*process) = heritage;
+  process->pid = ++last_id;
+  process->memory_id = ++memory_count;
+  return processes[process->pid] = process;
+}
+
+Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task,
+                           int tid) {
+  Thread& thread = *threads.emplace_back(std::make_shared<Thread>());
+  thread.tid = tid;
+  thread.process = std::move(process);
+  thread.task = std::move(task);
+  return thread;
+}
+
+Process* Kernel::find_process(int pid) const {
+  const auto found = processes.find(pid);
+  return found == processes.end() ? nullptr : found->second.get();
+}
+
+Owner Kernel::owner_of(int pid) const {
+  if (const Process* process = find_process(pid)) return process->user.owner();
+  return options.image ? options.image->account.ids : User().owner();
+}
+
+Thread* Kernel::find_thread(int tid) const {
+  for (const auto& thread : threads) {
+    if (thread->task && thread->tid == tid) return thread.get();
+  }
+  return nullptr;
+}
+
+Thread* Kernel::last_thread_of(const Process& process) const {
+  Thread* found = nullptr;
+  for (const auto& thread : threads) {
+    if (thread->task && thread->process.get() == &process &&
+        (found == nullptr || thread->tid == last_tid))
+      found = thread.get();
+  }
+  return found;
+}
+
+void Kernel::end_thread(Thread& thread) {
+  if (!thread.task) return;
+  thread.wait.reset();
+  thread.futex.reset();
+  thread.lock_holder = nullptr;
+  if (breakdown.empty()) release_futexes(*this, thread);
+  thread.task.reset();
+}
+
+void Kernel::end_process(Process& process, int status, int own_signal) {
+  CHECK(!process.exit_status);
+  const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
+  const bool ends_all =
+      process.pid == first_pid && (status != 0 || options.runs_test || options.container);
+  if (options.on_death) {
+    const Thread* last = last_thread_of(process);
+    const auto stays = [&](const auto& one) {
+      return one.first != process.pid && one.second->command == 0 && !one.second->exit_status;
+    };
+    options.on_death({process.pid, last != nullptr ? last->tid : 0, own_signal,
+                      process.command != 0, process.program.substr(process.program.rfind('/') + 1),
+                      process.parent, how, ends_all || std::ranges::none_of(processes, stays)});
+  }
+  for (const auto& thread : threads) {
+    if (thread->process.get() == &process) end_thread(*thread);
+  }
+  while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
+  process.timers.clear();
+  process.aio_contexts.clear();
+  process.exit_status = status;
+  Process* adopter = find_process(process.parent);
+  while (adopter != nullptr && !adopter->adopts_orphans) adopter = find_process(adopter->parent);
+  for (const auto& [pid, child] : processes) {
+    if (child->parent != process.pid) continue;
+    child->parent = adopter != nullptr ? adopter->pid : 1;
+    if (adopter != nullptr && child->exit_status)
+      queue_signal(*this, *adopter, nullptr, signal_info(SIGCHLD, CLD_EXITED, *child));
+    queue_signal(*this, *child, nullptr, signal_info(child->parent_death_signal, SI_USER, 0));
+    if (process.parent == 1 && process.command == 0) {
+      queue_signal(*this, *child, nullptr, signal_info(stop_signal, SI_USER, 1));
+    }
+  }
+  if (Process* parent = find_process(process.parent)) {
+    siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process);
+    info.si_status = how.code | how.signal;
+    queue_signal(*this, *parent, nullptr, info);
+    const SignalAction& action = parent->actions[SIGCHLD];
+    if (action.is_ignored() || (action.flags & SA_NOCLDWAIT) != 0) process.parent = 1;
+  }
+  // Process 1, which is only a number, reaps at once.
+  std::erase_if(processes, [](const auto& entry) {
+    return entry.second->parent == 1 && entry.second->exit_status;
+  });
+  if (const auto command = commands.find(process.command); command != commands.end()) {
+    if (process.pid != command->second.first_pid) return;
+    command->second.exit = how;
+    return end_all(process.command);
+  }
+  if (ends_all) end_all();
+  if (process.pid == first_pid && has_program()) {
+    const auto left =
+        std::ranges::find(processes, 0, [](const auto& one) { return one.second->command; });
+    remark(fmt::format("its first process exits with 0, and {} runs on", left->second->program));
+  }
+  if (has_program()) return;
+  exit = how;
+  // A shell or a JVM reports the signal as an exit code.
+  const bool is_stopped =
+      stop_signal != 0 && (how.signal == stop_signal || how.code == 128 + stop_signal);
+  if (status != 0 && !is_stopped) blame_recent_refusals();
+}
+
+bool Kernel::has_program() const {
+  return std::ranges::any_of(processes, [](const auto& one) { return one.second->command == 0; });
+}
+
+void Kernel::end_all(std::optional<int> command) {
+  const auto is_meant = [&](int number) { return command.value_or(number) == number; };
+  for (const auto& thread : threads) {
+    if (!is_meant(thread->process->command)) continue;
+    thread->futex.reset();
+    thread->wait.reset();
+  }
+  for (const auto& thread : threads) {
+    if (is_meant(thread->process->command)) end_thread(*thread);
+  }
+  for (const auto& [pid, process] : std::map(processes)) {
+    if (!is_meant(process->command)) continue;
+    processes.erase(pid);
+    while (!process->descriptors.empty()) process->close(process->descriptors.begin()->first);
+    process->timers.clear();
+    process->aio_contexts.clear();
+    process->directory.reset();
+  }
+  for (auto& [number, one] : commands) {
+    if (is_meant(number) && !one.exit) one.exit = ProgramExit{.signal = SIGKILL};
+  }
+  if (!command) calls_until_stall = 0;
+}
+
+}  // namespace tally::sim::os

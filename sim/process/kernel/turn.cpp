@@ -1,0 +1,146 @@
+#include "sim/process/kernel/turn.h"
+
+#include <bit>
+
+#include "sim/process/elf/binary.h"
+#include "sim/process/tracer/address_space.h"
+
+namespace tally::sim::os {
+namespace {
+
+class Turn {
+ public:
+  Turn(Kernel& kernel, Thread& thread, TurnObserver* observer)
+      : kernel_(kernel), thread_(thread), observer_(observer) {}
+
+  TurnEnd run() {
+    kernel_.delays.begin_turn(thread_);
+    // A patched instruction takes no turn, unless a loop repeats it.
+    for (int patched_count = 0; patched_count < 10'000;) {
+      if (observer_ != nullptr) leash_ = observer_->arrive(task_.take_met_watches());
+      if (kernel_.delays.holds(thread_)) return TurnEnd::kDelay;
+      const std::optional<Stop> stop = advance();
+      if (!stop) return thread_.task ? TurnEnd::kSpin : TurnEnd::kKilled;
+      if (stop == Stop::kCall) return TurnEnd::kCall;
+      if (stop == Stop::kBreakpoint && is_at_yield_point()) return TurnEnd::kYield;
+      if (stop != Stop::kFault) continue;
+      switch (emulate_instruction(kernel_, task_)) {
+        case Instruction::kPatched: ++patched_count; break;
+        case Instruction::kTimeStamp: return TurnEnd::kInstruction;
+        case Instruction::kOther: return TurnEnd::kFault;
+      }
+    }
+    return TurnEnd::kInstruction;
+  }
+
+ private:
+  using Stop = Tracee::Stop;
+
+  uint64_t rip() const { return task_.registers.rip; }
+  bool is_at_yield_point() const {
+    return std::ranges::count(kernel_.options.yield_points, rip()) > 0;
+  }
+
+  void set_traps() {
+    std::vector<DebugRegister> all;
+    for (const uint64_t address : kernel_.options.yield_points) all.push_back({address});
+    for (const uint64_t address : kernel_.delays.generated_sites(thread_)) {
+      all.push_back({address});
+      if (address == rip()) task_.pass_breakpoint();
+    }
+    all.insert(all.end(), leash_.watches.begin(), leash_.watches.end());
+    all.resize(std::min(all.size(), kDebugRegisterCount));
+    task_.set_debug_registers(all);
+    for (const auto& [address, code] : leash_.breakpoints) breakpoints_.plant(task_, address, code);
+  }
+
+  // Executes at least one instruction, unless that faults.
+  std::optional<Stop> advance() {
+    set_traps();
+    const bool is_wanted = breakpoints_.has(rip()) &&
+                           (leash_.breakpoints.contains(rip()) || kernel_.delays.wants(thread_));
+    if (leash_.is_step || is_wanted) return step();
+    if (breakpoints_.has(rip())) breakpoints_.lift(task_, rip());
+    const std::optional<Stop> stop = resume();
+    return stop == Stop::kWatch && repeated_bytes() > 0 ? step() : stop;
+  }
+
+  size_t repeated_bytes() const {
+    return repeated_length(bytes_of(breakpoints_.code_at(task_, rip())));
+  }
+
+  // Processors stop within `rep movs` as they see fit, so all of it is one step.
+  std::optional<Stop> step() {
+    const uint64_t address = rip();
+    const uint64_t behind = address + repeated_bytes();
+    const uint64_t code = breakpoints_.has(address) ? breakpoints_.lift(task_, address) : 0;
+    std::optional<Stop> stop;
+    if (behind == address) {
+      stop = task_.step();
+    } else {
+      breakpoints_.plant(task_, behind, breakpoints_.code_at(task_, behind));
+      while ((stop = resume()) == Stop::kWatch && rip() == address) {
+      }
+    }
+    if (thread_.task && code != 0) breakpoints_.plant(task_, address, code);
+    return stop;
+  }
+
+  // Returns kStepped at one of our breakpoints.
+  std::optional<Stop> resume() {
+    const std::optional<Stop> stop = run_to_stop();
+    if (stop != Stop::kFault || task_.fault().si_signo != SIGTRAP || !breakpoints_.has(rip() - 1))
+      return stop;
+    --task_.registers.rip;
+    return Stop::kStepped;
+  }
+
+  // Returns nullopt if the thread spins, or was killed.
+  std::optional<Stop> run_to_stop() {
+    constexpr unsigned kSilentSecondsMax = 10;
+    for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
+      std::optional<Stop> stop = task_.resume();
+      if (stop == Stop::kTick || kernel_.is_near_memory_limit) enforce_memory_limit(kernel_);
+      if (!thread_.task) return std::nullopt;
+      if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
+        stop = park_if_spinning(task_, size_t{32} * ticks);
+      }
+      if (stop != Stop::kTick && stop != Stop::kStepped) return stop;
+    }
+    // Only the processor's counters could end this turn at a place that repeats, so the user must.
+    const std::optional<uint64_t> address = address_in_loop(task_);
+    if (observer_ != nullptr) observer_->end_turn(TurnEnd::kSpin);
+    kernel_.give_up_at(
+        thread_,
+        fmt::format(
+            "has computed for {} seconds without a system call{}", kSilentSecondsMax,
+            address
+                ? fmt::format(". If it waits for another thread, give its nodes yields_at: {:#x}",
+                              *address)
+                : ""));
+  }
+
+  Kernel& kernel_;
+  Thread& thread_;
+  TurnObserver* const observer_;
+  Tracee& task_ = *thread_.task;
+  Breakpoints& breakpoints_ = thread_.task->space().breakpoints;
+  Leash leash_;
+};
+
+}  // namespace
+
+TurnObserver*& turn_observer() {
+  static TurnObserver* observer = nullptr;
+  return observer;
+}
+
+TurnEnd run_turn(Kernel& kernel, Thread& thread) {
+  TurnObserver* observer = turn_observer();
+  if (observer != nullptr && !observer->begin_turn(kernel, thread)) observer = nullptr;
+  const TurnEnd end = Turn(kernel, thread, observer).run();
+  if (observer != nullptr && end != TurnEnd::kKilled) observer->end_turn(end);
+  return end;
+}
+
+}  // namespace tally::sim::os

@@ -1,0 +1,33 @@
+// The network interfaces lo and eth0 of a machine and their routes, as programs ask for them.
+#pragma once
+
+#include "sim/process/sockets/socket.h"
+
+namespace tally::sim::os {
+
+inline constexpr int kTransmitQueueLength = 1000;  // the default of Linux
+
+struct Interface {
+  uint8_t index;
+  std::string name;
+  uint32_t ip;
+  uint16_t flags;
+  uint16_t hardware;
+  std::string mac;
+  int mtu;
+};
+
+// Returns lo and eth0, in this order.
+std::array<Interface, 2> interfaces_of(const Kernel& kernel);
+// Returns nullopt if `request` is no ioctl() about interfaces.
+std::optional<int> interface_ioctl(Kernel& kernel, const Tracee& task, uint32_t request,
+                                   uint64_t address);
+// The texts of /proc/net/dev and /proc/net/route.
+std::string interface_table(const Kernel& kernel);
+std::string route_table(const Kernel& kernel);
+
+// ---- netlink.cpp
+// Returns the datagrams that answer a request from the socket at `port`.
+std::vector<std::string> answer_netlink(Kernel& kernel, std::string_view request, uint32_t port);
+
+}  // namespace tally::sim::os

@@ -1,0 +1,50 @@
+// The memory that some tasks share. We choose every address in it, and see all code before it runs,
+// so that it is the same on every computer. fork() copies this object.
+#pragma once
+
+#include "sim/process/tracer/code.h"
+#include "sim/process/tracer/generated_code.h"
+
+namespace tally::sim::os {
+
+// The layout is that of a recent Linux without randomisation, so addresses look as they do in gdb.
+inline constexpr uint64_t kLowestAddress = 0x1'0000;
+inline constexpr uint64_t kProgramAddress = 0x5555'5555'4000;  // unless the program has its own
+inline constexpr Range kStack{0x7fff'ff7f'f000, 0x7fff'ffff'f000};
+inline constexpr uint64_t kHugePageBytes = 2 << 20;  // Linux aligns large mappings to this
+
+class AddressSpace {
+ public:
+  AddressSpace();
+
+  // Answers the call at which `task` has stopped, if it concerns only private memory.
+  bool answer_call(Tracee& task);
+  // These return what their system calls do, or throw Errno. `file` stands for the fifth argument.
+  // Shared anonymous memory has both a file and MAP_ANONYMOUS.
+  int64_t map(Tracee& task, Arguments arguments, const RealFd* file = nullptr,
+              bool is_writable = false);
+  int64_t unmap(Tracee& task, uint64_t address, uint64_t size);
+
+  // Where map() would put so many bytes. Throws Errno{ENOMEM}.
+  uint64_t place(uint64_t size, bool is_aligned) const;
+  void keep_empty(Range range) { free_.remove(range); }
+  void begin_heap(uint64_t address) { heap_ = {address, address}; }
+
+  Breakpoints breakpoints;
+  GeneratedCode generated;
+
+ private:
+  uint64_t choose_address(const Arguments& arguments, const RealFd* file) const;
+  int64_t protect(Tracee& task, uint64_t address, uint64_t size, uint64_t protection);
+  int64_t remap(Tracee& task, Range old, uint64_t size, uint64_t flags, uint64_t target);
+  uint64_t move_break(Tracee& task, uint64_t address);
+  void take(Range range, bool is_settled);
+  void forget(Range range);
+
+  Ranges free_;
+  // Code here needs no guard: its file has told us all patches, or a patch would change that file.
+  Ranges settled_;
+  Range heap_;
+};
+
+}  // namespace tally::sim::os
