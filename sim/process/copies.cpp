@@ -14,6 +14,7 @@
 
 #include "sim/process/allowance.h"
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/machine.h"
 #include "sim/process/tracer/tasks.h"
 
 namespace tally::sim {

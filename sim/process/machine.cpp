@@ -8,6 +8,7 @@
 #include "core/check.h"
 #include "sim/process/calls/calls.h"
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/runtime_stacks.h"
 #include "sim/process/sockets/socket.h"
 
 namespace tally::sim {
@@ -154,7 +155,7 @@ std::string tracing_problem() {
 }
 
 Machine::Machine(MachineOptions options)
-    : kernel_(std::make_unique<os::Kernel>(std::move(options))) {
+    : kernel_(std::make_unique<os::Kernel>(std::move(options), os::call_handlers())) {
   CHECK(kernel_->options.processor_count >= 1 && kernel_->options.processor_count <= 64);
   kernel_->clock->wall_offset_ns = kernel_->options.epoch_s * os::kSecondNs;
   // A policy: at first, a machine has been up for between a quarter of an hour and 12 days.

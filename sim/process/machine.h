@@ -20,26 +20,19 @@
 #include <vector>
 
 #include "core/types.h"
-#include "sim/process/base/addresses.h"
-#include "sim/process/base/container.h"
-#include "sim/process/image/image.h"
+#include "sim/process/base/machine_options.h"
+#include "sim/process/files/shared_volumes.h"
+#include "sim/process/tracer/tasks.h"
 #include "sim/world/scene.h"
-#include "sim/world/step.h"
 
 namespace tally::sim {
 
-class MachineObserver;
-class SimDisk;
-class SimTcp;
 namespace os {
 struct Kernel;
 }
 
 // Says why this computer cannot run programs in the simulator, or returns "" if it can.
 std::string tracing_problem();
-// The processor time of all programs of this process's machines that are still running. Those that
-// have ended count as children in getrusage(). A signal handler may call this.
-Duration running_programs_cpu_time();
 // Like fork(). The child gets copies of all machines of this process, with their programs and
 // files, and they run on exactly as the originals would. Returns -1, and why in `problem`, if this
 // computer does not allow that. Until the child has ended, the parent must leave its machines
@@ -53,162 +46,6 @@ int fork_without_machines();
 std::vector<Stack> printed_stacks(const std::string& output, int tid = 0);
 
 bool is_system_call(const std::string& name);
-
-// Where programs can write the lines of Antithesis's SDKs.
-inline constexpr std::string_view kSdkDirectory = "/run/antithesis";
-inline constexpr std::string_view kSdkOutput = "/run/antithesis/sdk.jsonl";
-
-struct ProgramExit {
-  int code = 0;
-  int signal = 0;  // 0 if the program has ended by itself
-  bool is_out_of_memory = false;
-
-  bool has_failed() const { return code != 0 || signal != 0; }
-};
-
-// A process is about to end by itself or by a signal, or is stuck for good.
-struct Death {
-  int pid = 0;
-  int tid = 0;
-  int own_signal = 0;  // that it has brought upon itself, even if its handler exits
-  bool is_of_command = false;
-  std::string program = {};  // without its folder
-  int parent = 0;
-  std::optional<ProgramExit> exit = {};  // unless it is stuck
-  bool ends_program = false;             // no other process of it stays
-};
-
-// What a process of the program, and not of a command, does with text that may be a log.
-struct TextUse {
-  enum class Kind : uint8_t {
-    kPrint,  // to the descriptor 1 or 2, wherever that leads
-    kAppend,
-    kRead,
-    kSync,
-  };
-
-  Kind kind;
-  int pid = 0;
-  std::string_view program = {};
-  std::string path = {};  // of a regular file, except for kPrint
-  std::string_view bytes = {};
-  bool is_stderr = false;   // the file is that of the descriptor 2
-  bool is_printed = false;  // so kPrint has had these bytes
-};
-
-struct CodePlace {
-  std::string file;  // without its folder
-  uint64_t address = 0;
-
-  auto operator<=>(const CodePlace&) const = default;
-};
-
-// Delays the thread that makes the `ordinal`th pass at a place. Without a file, it delays threads
-// again and again, for up to this length, and the address is any number that picks the places.
-struct DelayOrder {
-  int64_t id = 0;
-  CodePlace place;
-  uint64_t ordinal = 1;
-  int64_t length_ms = 0;
-};
-
-// Delays threads as they return from system calls: after one call in `count`, by up to this length.
-// `place` is any number that picks the calls. With `call`, there is one delay of this length, when
-// the thread with the id `place` returns from that call for the `ordinal`th time in its life.
-struct BusyOrder {
-  int64_t id = 0;
-  int64_t length_us = 0;
-  uint64_t place = 0;
-  uint64_t count = 1;
-  std::string call = {};
-  uint64_t ordinal = 1;
-};
-
-// Where the disk appears, and the image that fills it there, unless the machine's own does.
-using Volumes = std::map<std::string, ImagePtr>;
-
-struct MachineOptions {
-  uint64_t seed = 0;
-  uint32_t number = 0;  // in `tcp`
-  // Tells apart up to 13 machines that have one number, so that they pick different free ports.
-  uint32_t sibling = 0;
-  // The names of all machines, by their numbers. Aliases follow after spaces.
-  std::vector<std::string> host_names{};
-  os::Addresses addresses{};
-  std::optional<Container> container{};         // needs an `image`
-  std::shared_ptr<os::SharedVolumes> shared{};  // one for all machines; null: its own
-  SimTcp* tcp = nullptr;
-  // Gives /data its delays, faults and crash points. SimDisk::crash() is the power loss, and wipe()
-  // empties /data. Null: syncs take no time, and nothing is ever lost.
-  SimDisk* disk = nullptr;
-  // False: a power loss does only what ext4 does with data=ordered. True: a file can also keep its
-  // new length without the data, and only the sync of a directory makes names durable.
-  bool has_harsh_disk = false;
-  uint32_t processor_count = 1;               // what programs are told
-  uint64_t memory_bytes = uint64_t{4} << 30;  // beyond this, the largest process is killed
-  int64_t epoch_s = 1'893'456'000;            // the wall clock at Time(): 2030-01-01
-  // Up to four addresses of instructions, before which a thread lets others run.
-  std::vector<uint64_t> yield_points{};
-  ImagePtr image{};                        // null: the files of the real computer
-  Volumes volumes = {{"/data", nullptr}};  // with a `disk`, there must be one
-  // Real files and folders (the values) that programs can read under other absolute paths (the
-  // keys), also below /tmp. Their real place, owner and times stay hidden.
-  std::map<std::string, std::string> mounts{};
-  // Absolute paths and their contents. Those below /data are on every new disk, and writable.
-  std::map<std::string, std::string> files{};
-
-  // The program is a test. It may measure time, so timers are exact, and its work is no polling.
-  // It ends with its first process, whatever the exit code is.
-  bool runs_test = false;
-  // Programs see the files of the real computer as its user does, and can change copies of them.
-  // The temporary folders still begin empty, except for `mounts`.
-  bool copies_real_files = false;
-  // With `copies_real_files` or `container`: returns true for real paths that programs must not
-  // see.
-  std::function<bool(const std::string& real_path)> hides{};
-
-  // The callbacks must not call the machine, except for stack_of() and write_core().
-  // A line, without its end, that a program has written to the descriptor 1 or 2.
-  std::function<void(int descriptor, std::string_view line)> on_line{};
-  // The program, and not a command, takes a step. That of kReport has the whole line as its name.
-  // If this returns true, run() ends there, and the next one goes on.
-  std::function<bool(const NodeStep&)> on_step{};
-  // A sentence for the story, such as which thread stalls.
-  std::function<void(const std::string& text)> on_remark{};
-  std::function<void(const TextUse&)> on_text{};
-  std::function<void(const Death&)> on_death{};
-  // A thread is being delayed, just as it would by this order at `begin_ms`. Delays need this.
-  std::function<void(const DelayOrder&, int64_t begin_ms, int tid)> on_delay{};
-  // A thread is being delayed, just as it would by this order. A busy computer needs this.
-  std::function<void(const BusyOrder&)> on_busy{};
-  // If set, gets each system call as text.
-  std::function<void(const std::string& text)> on_call{};
-  // If set, the machine has /usr/lib/libvoidstar.so, which Antithesis's SDKs look for. This gets
-  // what they pass to it, each line that is written to kSdkOutput, and "" if the library is opened.
-  std::function<void(std::string_view line)> on_sdk_line{};
-  MachineObserver* observer = nullptr;  // must outlive the machine
-};
-
-struct ProgramStart {
-  // The first is the program. Without a slash, it is looked up in the PATH of `environment`.
-  std::vector<std::string> arguments{};
-  std::vector<std::string> environment{};  // NAME=VALUE; nothing is inherited
-  std::string directory = "/data";
-  // If nothing else runs, the machine gets a fresh root from this. The program runs as its user.
-  ImagePtr image{};
-  std::optional<Account> account{};  // in place of that user
-};
-
-// Damage to a file below /data.
-struct FileDamage {
-  enum class Kind : uint8_t { kBit, kZeros, kGarbage, kCut, kMissing };
-  Kind kind = Kind::kBit;
-  // Only files whose paths below /data begin like this. If it is empty, all but the given `files`.
-  std::string prefix{};
-  // Any number. It chooses the file, and then a byte that is no padding of zeros.
-  uint64_t place = 0;
-  uint64_t block_bytes = 512;  // for kZeros and kGarbage
-};
 
 class Machine {
  public:

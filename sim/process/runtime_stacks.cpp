@@ -1,12 +1,14 @@
 // The threads of Go and Java say little about their programs. But both print their own stacks at
 // SIGQUIT, which a copy of the machine gets. Python's faulthandler does so at SIGABRT.
+#include "sim/process/runtime_stacks.h"
+
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <sstream>
 
 #include "sim/process/elf/go_table.h"
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/machine.h"
 
 namespace tally::sim {
 namespace os {

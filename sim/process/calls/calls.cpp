@@ -37,6 +37,13 @@ int64_t noting_refusal(const Call& call, int64_t result) {
 
 }  // namespace
 
+CallHandlers call_handlers() {
+  const auto answer = [](Kernel& kernel, Thread& thread) {
+    return CallTable::get().answer({kernel, thread, *thread.process, *thread.task});
+  };
+  return {answer, complete_requests, release_futexes};
+}
+
 // ---- CallTable
 
 const CallTable& CallTable::get() {
@@ -182,16 +189,6 @@ InodePtr Call::existing(int directory, Text path, int flags) const {
 }
 
 int64_t Call::duration_ns(Address address) const { return to_ns(task.get<timespec>(address)); }
-
-int64_t to_ns(const timespec& time) {
-  require(time.tv_sec >= 0 && time.tv_nsec >= 0 && time.tv_nsec < kSecondNs, EINVAL);
-  return std::min<int64_t>(time.tv_sec, 4 * kSecondNs) * kSecondNs + time.tv_nsec;
-}
-
-int64_t to_ns(const timeval& time) {
-  require(time.tv_usec >= 0 && time.tv_usec <= INT32_MAX, EINVAL);
-  return to_ns(timespec{time.tv_sec, 0}) + time.tv_usec * 1000;
-}
 
 // ---- Buffers
 

@@ -98,15 +98,6 @@ inline uint32_t wanted_events(OpenFile& file, uint32_t wanted) {
   return all & (wanted | POLLERR | POLLHUP);
 }
 
-inline timespec to_timespec(int64_t ns) {
-  const int64_t rest_ns = (ns % kSecondNs + kSecondNs) % kSecondNs;  // also before 1970
-  return {(ns - rest_ns) / kSecondNs, rest_ns};
-}
-inline timeval to_timeval(int64_t ns) { return {ns / kSecondNs, ns % kSecondNs / 1000}; }
-// These throw EINVAL, and limit the result so that sums cannot overflow.
-int64_t to_ns(const timespec& time);
-int64_t to_ns(const timeval& time);
-
 class CallTable {
  public:
   static const CallTable& get();
@@ -161,8 +152,7 @@ class CallTable {
   std::array<Entry, 512> entries_;
 };
 
-// Returns the number as text if it has no name that we know.
-std::string call_name(uint64_t number);
+CallHandlers call_handlers();
 
 template <int kError>
 int refuse_call(const Call& call) {
@@ -186,5 +176,12 @@ void add_signal_calls(CallTable& table);
 void add_socket_calls(CallTable& table);
 void add_time_calls(CallTable& table);
 void add_user_calls(CallTable& table);
+
+// ---- aio_calls.cpp
+void complete_requests(Kernel& kernel);
+
+// ---- futex_calls.cpp
+// Wakes those who wait for the end of the thread, or for its robust mutexes.
+void release_futexes(Kernel& kernel, Thread& thread);
 
 }  // namespace tally::sim::os

@@ -172,31 +172,6 @@ int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
 
 }  // namespace
 
-MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name) {
-  if (!data->is_in_memory()) return nullptr;
-  // munmap() does not reach the kernel, so we look from time to time which files are still mapped.
-  if (mapped_files.size() > 2 * mapped_count_after_cleaning + 16) {
-    std::set<uint64_t> seen_memories;
-    std::set<uint64_t> numbers;
-    for (const auto& thread : threads) {
-      if (!thread->task || !seen_memories.insert(thread->process->memory_id).second) continue;
-      for (const Mapping& mapping : thread->task->mappings()) numbers.insert(mapping.inode);
-    }
-    std::erase_if(mapped_files, [&](const auto& entry) {
-      return !numbers.contains(entry.first) && entry.second.data.use_count() == 1;
-    });
-    mapped_count_after_cleaning = mapped_files.size();
-  }
-  data->make_own();
-  return &mapped_files.try_emplace(data->inode_number(), MappedFile{data, name}).first->second;
-}
-
-const MappedFile* Kernel::file_of(const Mapping& mapping) const {
-  const auto found = mapped_files.find(mapping.inode);
-  return found == mapped_files.end() || !mapping.name.starts_with("/memfd:") ? nullptr
-                                                                             : &found->second;
-}
-
 void add_memory_calls(CallTable& table) {
   table.add("mmap", sys_mmap);
   table.add("msync", sys_msync);

@@ -15,6 +15,7 @@
 #include "core/text.h"
 #include "sim/process/debugger/traveller.h"
 #include "sim/process/elf/binary.h"
+#include "sim/process/machine.h"
 #include "sim/world/trace_line.h"
 
 namespace tally::sim {

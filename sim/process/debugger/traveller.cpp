@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "sim/process/elf/binary.h"
+#include "sim/process/machine.h"
 #include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/process/files/file_layer.h"
 #include "sim/process/files/file_tree.h"
-#include "sim/process/kernel/kernel.h"
 
 namespace tally::sim::os {
 

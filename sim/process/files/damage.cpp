@@ -1,5 +1,5 @@
 // Damages a file below /data, as a failing disk or a careless hand would.
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/files/file_layer.h"
 
 namespace tally::sim::os {
 namespace {
@@ -22,7 +22,7 @@ Candidate candidate_of(const InodePtr& file) {
   return found;
 }
 
-void find_candidates(const Kernel& kernel, const Inode& directory, const std::string& volume,
+void find_candidates(const FileLayer& kernel, const Inode& directory, const std::string& volume,
                      const std::string& path, const std::string& prefix,
                      std::vector<Candidate>& found) {
   for (const auto& [name, inode] : directory.entries) {
@@ -51,7 +51,7 @@ uint64_t offset_in(const Candidate& candidate, uint64_t place) {
 
 }  // namespace
 
-std::string damage_file(Kernel& kernel, const FileDamage& damage) {
+std::string damage_file(FileLayer& kernel, const FileDamage& damage) {
   std::vector<Candidate> candidates;
   for (const auto& [path, top] : kernel.files.volumes())
     find_candidates(kernel, *top, path, path, damage.prefix, candidates);

@@ -1,12 +1,12 @@
 // The part of FileTree that makes a new disk and a new root.
 #include <unistd.h>
 
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/files/file_layer.h"
 
 namespace tally::sim::os {
 
 void FileTree::format_disk() {
-  kernel_.current = nullptr;
+  kernel_.forget_caller();
   volumes_.clear();
   root_.reset();
   kernel_.volume.prepare([&] {
@@ -53,7 +53,7 @@ void FileTree::begin_container(const ImagePtr& next, const std::string& director
                                std::exchange(synced_in_root_, {})));
   }
   kernel_.options.image = next;
-  kernel_.shared_segments.clear();
+  kernel_.forget_shared_segments();
   make_root();
   try {
     existing(root_, directory);
@@ -81,10 +81,10 @@ void FileTree::make_fresh_root() {
 
 void FileTree::make_root() {
   const std::optional<Container>& container = kernel_.options.container;
-  kernel_.current = nullptr;
+  kernel_.forget_caller();
   mounted_.clear();
   if (!root_ || !container) make_fresh_root();
-  add_system_files(kernel_);
+  kernel_.add_system_files();
   for (const char* path : kMemoryDirectories) {
     const Found at = make_way(path);
     if (image() == nullptr || !at.inode)

@@ -5,8 +5,9 @@
 #include <climits>
 
 #include "core/check.h"
+#include "sim/process/files/file_layer.h"
 #include "sim/process/files/inotify.h"
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/tracer/processor.h"
 
 namespace tally::sim::os {
 
@@ -16,6 +17,16 @@ std::string Inode::path() const {
     whole.insert(0, "/" + up->name);
   }
   return whole;
+}
+
+// Servers read such files for statistics and crash reports, where a lack would hide their crash.
+void check_missing_name(FileLayer& kernel, const Inode& directory, const std::string& name) {
+  const std::string_view lacked = directory.lacked_names;
+  if (!kernel.options.runs_test || lacked.empty()) return;
+  if (lacked != "*" && lacked.find(" " + name + " ") == lacked.npos) return;
+  const bool is_of_process = directory.name.find_first_not_of("0123456789") == std::string::npos;
+  kernel.lack(fmt::format("the file {}/{}", is_of_process ? "/proc/PID" : directory.path(), name),
+              ENOENT);
 }
 
 void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::string_view)>& use) {
@@ -115,7 +126,7 @@ InodePtr FileTree::make(Inode::Place place, mode_t mode) {
   inode->number =
       ++(place == Inode::Place::kShared ? kernel_.options.shared->inode_count : inode_count_);
   inode->mode = mode;
-  if (kernel_.current != nullptr) inode->owner = kernel_.current->process->user.owner();
+  if (kernel_.has_caller()) inode->owner = kernel_.caller().user.owner();
   inode->place = place;
   inode->note_write(kernel_.wall_ns());
   if (inode->is_regular()) inode->data = std::make_shared<RealFd>(RealFd::in_memory());
@@ -123,14 +134,14 @@ InodePtr FileTree::make(Inode::Place place, mode_t mode) {
 }
 
 void FileTree::require_writable(const Inode& inode) const {
-  if (inode.place == Inode::Place::kReadOnly || kernel_.current == nullptr) return;
-  require(kernel_.current->process->user.may(inode, W_OK), EACCES);
+  if (inode.place == Inode::Place::kReadOnly || !kernel_.has_caller()) return;
+  require(kernel_.caller().user.may(inode, W_OK), EACCES);
 }
 
 void FileTree::require_removable(const Found& at) const {
   require_writable(*at.directory);
-  if (!at.inode || (at.directory->mode & S_ISVTX) == 0 || kernel_.current == nullptr) return;
-  const User& user = kernel_.current->process->user;
+  if (!at.inode || (at.directory->mode & S_ISVTX) == 0 || !kernel_.has_caller()) return;
+  const User& user = kernel_.caller().user;
   require(user.may_change(*at.inode) || user.may_change(*at.directory), EPERM);
 }
 
@@ -281,7 +292,7 @@ void FileTree::resize(const InodePtr& file, uint64_t size) {
 
 // ---- PlainFile
 
-PlainFile::PlainFile(Kernel& kernel, int open_flags, const InodePtr& file)
+PlainFile::PlainFile(FileLayer& kernel, int open_flags, const InodePtr& file)
     : OpenFile(open_flags, file),
       seen_error_count(file->stored.error_count - (file->stored.has_unseen_error ? 1 : 0)),
       kernel_(kernel) {

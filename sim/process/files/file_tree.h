@@ -4,10 +4,11 @@
 
 #include "sim/process/base/container.h"
 #include "sim/process/files/inode.h"
+#include "sim/process/files/shared_volumes.h"
 
 namespace tally::sim::os {
 
-struct Kernel;
+struct FileLayer;
 struct User;
 
 // Where a path leads.
@@ -20,7 +21,7 @@ struct Found {
 
 class FileTree {
  public:
-  explicit FileTree(Kernel& kernel) : kernel_(kernel) {}
+  explicit FileTree(FileLayer& kernel) : kernel_(kernel) {}
   // Makes the volumes as new, and boots.
   void format_disk();
   // Makes everything but the volumes as new.
@@ -105,7 +106,7 @@ class FileTree {
   InodePtr add_from_image(const InodePtr& directory, const std::string& name);
   std::shared_ptr<RealFd> image_content(const std::string& real_path, uint64_t size);
 
-  Kernel& kernel_;
+  FileLayer& kernel_;
   InodePtr root_;
   std::map<std::string, InodePtr> volumes_;
   std::vector<std::pair<Found, bool>> mounted_;  // of a container, and whether it is read-only
@@ -125,15 +126,8 @@ inline constexpr const char* kMemoryDirectories[] = {"/tmp", "/var/tmp", "/run",
 // Returns "" if there is no such file.
 std::string resolved_real_path(const std::string& path);
 
-// Adds /dev, /proc, /sys, and the files of /etc that describe the machine (system_files.cpp).
-void add_system_files(Kernel& kernel);
-// Runs before each lookup in /proc (proc_files.cpp).
-void refresh_proc(Kernel& kernel, const InodePtr& proc);
 // Call this if `directory` has no such name. Throws if a test would find it on Linux.
-void check_missing_name(Kernel& kernel, const Inode& directory, const std::string& name);
-// Java and others take the home directory from /etc/passwd, and not from $HOME.
-void set_home_directory(Kernel& kernel, const std::string& path);
-std::string random_uuid(Kernel& kernel);
+void check_missing_name(FileLayer& kernel, const Inode& directory, const std::string& name);
 
 // Calls `use(offset, bytes)` for each page that is no hole.
 void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::string_view)>& use);
@@ -141,7 +135,7 @@ void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::s
 // An open regular file or directory.
 class PlainFile final : public OpenFile {
  public:
-  PlainFile(Kernel& kernel, int open_flags, const InodePtr& file);
+  PlainFile(FileLayer& kernel, int open_flags, const InodePtr& file);
   ~PlainFile() override;
   int64_t read(size_t count_max, std::string& out) override;
   int64_t write(std::string_view bytes) override;
@@ -156,7 +150,7 @@ class PlainFile final : public OpenFile {
   std::vector<std::pair<std::string, InodePtr>> listing;  // as it was when `offset` was last 0
 
  private:
-  Kernel& kernel_;
+  FileLayer& kernel_;
   std::string sdk_line_;  // what has been written to kSdkOutput since the last end of a line
 };
 

@@ -2,7 +2,7 @@
 // first looked up. Each keeps its origin until its content changes.
 #include <cstring>
 
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/files/file_layer.h"
 
 namespace tally::sim::os {
 

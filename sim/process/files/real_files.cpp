@@ -8,7 +8,8 @@
 #include <cstring>
 #include <filesystem>
 
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/files/file_layer.h"
+#include "sim/process/tracer/processor.h"
 
 namespace tally::sim::os {
 namespace {

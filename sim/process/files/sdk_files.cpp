@@ -1,10 +1,10 @@
 // The two ways in which Antithesis's SDKs report: a library, or else a file. Each line counts when
 // it is written, because the SDKs empty that file at each start.
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/files/file_layer.h"
 
 namespace tally::sim::os {
 
-void add_sdk_files(Kernel& kernel) {
+void add_sdk_files(FileLayer& kernel) {
   if (!kernel.options.on_sdk_line) return;
   FileTree& files = kernel.files;
   files.add(std::string(kSdkDirectory), S_IFDIR | 0777)->place = Inode::Place::kMemory;
@@ -18,7 +18,7 @@ void add_sdk_files(Kernel& kernel) {
   };
 }
 
-bool is_sdk_output(const Kernel& kernel, const Inode& file) {
+bool is_sdk_output(const FileLayer& kernel, const Inode& file) {
   return kernel.options.on_sdk_line && file.name.ends_with(".jsonl") &&
          file.path() == std::string(kSdkDirectory) + "/" + file.name;
 }

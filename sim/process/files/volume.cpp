@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "core/check.h"
-#include "sim/process/kernel/kernel.h"
-#include "sim/process/sockets/socket.h"
+#include "sim/process/files/file_layer.h"
+#include "sim/process/tracer/processor.h"
 
 namespace tally::sim::os {
 namespace {
@@ -96,7 +96,7 @@ void SparseBytes::resize(uint64_t new_size) {
   size = new_size;
 }
 
-Volume::Volume(Kernel& kernel)
+Volume::Volume(FileLayer& kernel)
     : kernel_(kernel), disk_(kernel.options.disk), is_harsh_(kernel.options.has_harsh_disk) {
   if (disk_) disk_->set_content(this);
 }
@@ -388,7 +388,7 @@ uint64_t Volume::draw_up_to(uint64_t most, uint64_t aspect, uint64_t key) const 
 }
 
 void Volume::lose_power(DiskLosses& losses) {
-  kernel_.end_all();
+  kernel_.end_all_processes();
   syncs_.clear();
   ++power_loss_count_;
   for (const InodePtr& file : files()) {
@@ -423,10 +423,8 @@ void Volume::lose_power(DiskLosses& losses) {
     fill_cache(*file, stored.durable);
   }
   committed_ordinal_ = ordinal_;
-  kernel_.shared_segments.clear();
-  kernel_.sockets->lose_power();
   // A policy: a machine takes 10 to 100 seconds from its boot to the start of its programs.
-  kernel_.set_uptime(10 + static_cast<int64_t>(draw_up_to(90, 2)));
+  kernel_.power_on(10 + static_cast<int64_t>(draw_up_to(90, 2)));
   next_write_back_ns_ = 0;
   kernel_.files.boot();
 }
@@ -519,7 +517,7 @@ void Volume::lose_changes(Inode& file, bool loses_all, DiskLosses& losses) {
 }
 
 void Volume::wipe() {
-  kernel_.end_all();
+  kernel_.end_all_processes();
   syncs_.clear();
   journal_.clear();
   kernel_.files.format_disk();

@@ -21,7 +21,7 @@
 
 namespace tally::sim::os {
 
-struct Kernel;
+struct FileLayer;
 
 // What a sync of one file must save.
 struct SyncScope {
@@ -42,7 +42,7 @@ class Volume final : private DiskContent {
 
   static constexpr uint64_t kBytes = uint64_t{64} << 30;  // unless a fault fills it
 
-  explicit Volume(Kernel& kernel);
+  explicit Volume(FileLayer& kernel);
   ~Volume() override;
 
   // The next functions do nothing for files outside /data.
@@ -123,7 +123,7 @@ class Volume final : private DiskContent {
   void restore_directory(const InodePtr& directory);
   void lose_changes(Inode& file, bool loses_all, DiskLosses& losses);
 
-  Kernel& kernel_;
+  FileLayer& kernel_;
   SimDisk* const disk_;
   bool is_harsh_;
   bool is_preparing_ = false;

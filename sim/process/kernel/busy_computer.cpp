@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "sim/process/calls/calls.h"
 #include "sim/process/kernel/kernel.h"
 
 namespace tally::sim::os {

@@ -10,10 +10,11 @@
 #include <tuple>
 #include <vector>
 
-#include "sim/process/machine.h"
+#include "sim/process/base/machine_options.h"
 
 namespace tally::sim::os {
 
+struct Kernel;
 struct Thread;
 
 class BusyComputer {

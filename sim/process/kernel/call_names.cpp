@@ -1,5 +1,5 @@
 // The names of the system calls of x86-64 Linux, in the order of their numbers.
-#include "sim/process/calls/calls.h"
+#include "sim/process/kernel/kernel.h"
 
 namespace tally::sim::os {
 namespace {

@@ -9,11 +9,10 @@
 
 namespace tally::sim::os {
 
-Kernel::Kernel(MachineOptions given)
-    : options(std::move(given)),
-      clock_file(std::make_shared<RealFd>(RealFd::in_memory())),
-      volume(*this),
-      files(*this) {
+Kernel::Kernel(MachineOptions given, CallHandlers handlers)
+    : SocketLayer(std::move(given)),
+      calls(handlers),
+      clock_file(std::make_shared<RealFd>(RealFd::in_memory())) {
   // Each simulated file takes a descriptor of the simulator.
   rlimit descriptors{};
   getrlimit(RLIMIT_NOFILE, &descriptors);
@@ -56,13 +55,6 @@ std::string Kernel::host_name() const {
              : "localhost";
 }
 
-std::string Kernel::random_bytes(size_t count) {
-  std::string bytes;
-  while (bytes.size() < count) bytes += bytes_of(draw(Stream::kRandomBytes, ++random_count));
-  bytes.resize(count);
-  return bytes;
-}
-
 void Kernel::set_uptime(int64_t seconds) {
   CHECK(processes.empty());
   const int64_t shift_ns = (seconds - now_ns() / kSecondNs) * kSecondNs;
@@ -70,6 +62,45 @@ void Kernel::set_uptime(int64_t seconds) {
   clock->monotonic_ns += shift_ns;
   clock->wall_offset_ns -= shift_ns;
   for (auto& entry : first_refusals) entry.second.ns += shift_ns;
+}
+
+void Kernel::power_on(int64_t uptime_s) {
+  forget_shared_segments();
+  sockets->lose_power();
+  set_uptime(uptime_s);
+}
+
+Caller Kernel::caller() const {
+  CHECK(current != nullptr);
+  const Process& process = *current->process;
+  return {process.pid, process.user, process.directory, process.umask};
+}
+
+void Kernel::add_system_files() { os::add_system_files(*this); }
+
+MappedFile* Kernel::note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name) {
+  if (!data->is_in_memory()) return nullptr;
+  // munmap() does not reach the kernel, so we look from time to time which files are still mapped.
+  if (mapped_files.size() > 2 * mapped_count_after_cleaning + 16) {
+    std::set<uint64_t> seen_memories;
+    std::set<uint64_t> numbers;
+    for (const auto& thread : threads) {
+      if (!thread->task || !seen_memories.insert(thread->process->memory_id).second) continue;
+      for (const Mapping& mapping : thread->task->mappings()) numbers.insert(mapping.inode);
+    }
+    std::erase_if(mapped_files, [&](const auto& entry) {
+      return !numbers.contains(entry.first) && entry.second.data.use_count() == 1;
+    });
+    mapped_count_after_cleaning = mapped_files.size();
+  }
+  data->make_own();
+  return &mapped_files.try_emplace(data->inode_number(), MappedFile{data, name}).first->second;
+}
+
+const MappedFile* Kernel::file_of(const Mapping& mapping) const {
+  const auto found = mapped_files.find(mapping.inode);
+  return found == mapped_files.end() || !mapping.name.starts_with("/memfd:") ? nullptr
+                                                                             : &found->second;
 }
 
 uint64_t Kernel::inode_number(OpenFile& file) {
@@ -91,20 +122,6 @@ std::shared_ptr<Timer> Kernel::make_timer() {
   auto timer = std::make_shared<Timer>();
   timers.push_back(timer);
   return timer;
-}
-
-void Kernel::remark(const std::string& text) const {
-  if (options.on_remark) options.on_remark(text);
-}
-
-MachineObserver& Kernel::observer() const {
-  static MachineObserver nobody;
-  return options.observer != nullptr ? *options.observer : nobody;
-}
-
-void Kernel::lack(const std::string& what, int error) {
-  if (++lacks[what] == 1) remark("the simulator lacks " + what);
-  throw Errno{error};
 }
 
 int Kernel::refuse(const std::string& what, int error) {
@@ -141,22 +158,6 @@ void Kernel::blame_recent_refusals() {
     ++lacks[what];
     remark("the program fails just after it has found that the simulator lacks " + what);
   }
-}
-
-std::string excerpt(std::string_view bytes) {
-  std::string text = "\"";
-  for (const char byte : bytes) {
-    if (text.size() > 120) return text + "\"...";
-    const size_t special = std::string_view("\n\r\t\"\\\0", 6).find(byte);
-    if (special != std::string_view::npos) {
-      text += {'\\', "nrt\"\\0"[special]};
-    } else if (byte >= ' ' && byte <= '~') {
-      text += byte;
-    } else {
-      text += fmt::format("\\x{:02x}", static_cast<uint8_t>(byte));
-    }
-  }
-  return text + '"';
 }
 
 }  // namespace tally::sim::os

@@ -9,24 +9,17 @@
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
-#include "sim/process/base/machine_observer.h"
-#include "sim/process/files/file_tree.h"
-#include "sim/process/files/user.h"
-#include "sim/process/files/volume.h"
 #include "sim/process/kernel/busy_computer.h"
 #include "sim/process/kernel/thread_delays.h"
-#include "sim/process/machine.h"
+#include "sim/process/sockets/socket_layer.h"
 #include "sim/process/tracer/processor.h"
 #include "sim/process/tracer/runtime.h"
+#include "sim/world/scene.h"
 
 namespace tally::sim::os {
 
-class Sockets;
 struct AioContext;
-struct Queue;
 
-inline constexpr int64_t kSecondNs = 1'000'000'000;
-inline constexpr int64_t kForeverNs = INT64_MAX;
 // What programs are told.
 inline constexpr std::string_view kKernelRelease = "5.15.0";
 
@@ -192,52 +185,49 @@ struct StepStop {
 // What the seed chooses once for a machine.
 enum class Trait : uint8_t { kUptime, kListing };
 
-struct Kernel {
-  explicit Kernel(MachineOptions given);
-  ~Kernel();
+// How the kernel reaches the system calls, which are a layer above it. calls.h explains each.
+struct CallHandlers {
+  int64_t (*answer)(Kernel&, Thread&);
+  void (*complete_requests)(Kernel&);
+  void (*release_futexes)(Kernel&, Thread&);
+};
+
+struct Kernel final : SocketLayer {
+  Kernel(MachineOptions given, CallHandlers handlers);
+  ~Kernel() override;
   // Lets `clock` show `clock_file`.
   void map_clock();
 
-  int64_t now_ns() const { return clock->monotonic_ns; }
-  int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
   std::string host_name() const;
-  uint32_t own_ip() const { return options.addresses.ip_of(options.number); }
-  uint64_t draw(Stream stream, uint64_t key) const {
-    return tally::draw(options.seed, static_cast<uint64_t>(stream), options.number, key);
-  }
   uint64_t trait(Trait which) const {
     return tally::draw(draw(Stream::kRandomBytes, 0), static_cast<uint64_t>(which));
   }
-  std::string random_bytes(size_t count);
   // Moves the monotonic clock by whole seconds. REQUIRES: there are no processes.
   void set_uptime(int64_t seconds);
-  // For a file without an inode.
-  uint64_t inode_number(OpenFile& file);
-  // Returns RLIMIT_FSIZE of the calling process. Fails the call if that is below `needed`.
-  uint64_t file_size_max(uint64_t needed);
+  uint64_t inode_number(OpenFile& file) override;
+  uint64_t file_size_max(uint64_t needed) override;
   std::shared_ptr<Timer> make_timer();
-  void remark(const std::string& text) const;
-  MachineObserver& observer() const;
-  // Notes that we lack `what`, and fails the call.
-  [[noreturn]] void lack(const std::string& what, int error);
-  // Fails a call that programs normally do without. If the program fails soon after it has first
-  // been refused `what`, and has not met a failing disk since, then that counts as a lack.
-  int refuse(const std::string& what, int error);
+  int refuse(const std::string& what, int error) override;
   void blame_recent_refusals();
   bool does_without(const std::string& what) const;
   // A new start is not to blame for what an earlier one was refused just before its end.
   void forget_recent_refusals();
-  // The current process learns that the disk is full or failing.
-  void note_disk_trouble() {
+  void note_disk_trouble() override {
     if (current != nullptr && current->process->command == 0) ++disk_trouble_count;
   }
 
-  // A test that changes names or wakes threads does not poll, although it moves no bytes.
-  void note_work() {
+  void note_work() override {
     if (options.runs_test) idle_call_count = 0;
   }
 
-  // ---- memory_calls.cpp
+  bool has_caller() const override { return current != nullptr; }
+  Caller caller() const override;
+  void forget_caller() override { current = nullptr; }
+  void add_system_files() override;
+  void end_all_processes() override { end_all(); }
+  void forget_shared_segments() override { shared_segments.clear(); }
+  void power_on(int64_t uptime_s) override;
+
   // Call the first before a task maps `data`. Both return null for a file of the real computer.
   MappedFile* note_mapping(const std::shared_ptr<RealFd>& data, const std::string& name = "");
   const MappedFile* file_of(const Mapping& mapping) const;
@@ -250,16 +240,13 @@ struct Kernel {
   [[noreturn]] void give_up_at(const Thread& thread, const std::string& what);
 
   // ---- steps.cpp
-  // Call these before the current call has any effect: they may throw StepStop, and the call is
-  // then answered anew. Only the first change of a call is a step.
-  void before_change(StepType type, std::string_view verb, const Inode& file);
+  void before_change(StepType type, std::string_view verb, const Inode& file) override;
   void before_change(StepType type, std::string_view verb, const Found& at,
-                     const Found* to = nullptr);
-  // `count` is that of the earlier steps with this verb on the socket.
-  void before_transfer(std::string_view verb, TcpSocket socket, int& count);
+                     const Found* to) override;
+  void before_transfer(std::string_view verb, TcpSocket socket, int& count) override;
   // These come after the effect.
   void after_line(std::string_view line);
-  void after_rename(const Inode& inode, bool replaces);
+  void after_rename(const Inode& inode, bool replaces) override;
   void after_failed_sync();
   // Tells MachineOptions::on_text. `number` is the descriptor that has got `bytes`.
   void tell_use(TextUse::Kind kind, const Process& process, const InodePtr& file, int number = -1,
@@ -270,8 +257,7 @@ struct Kernel {
   std::shared_ptr<Process> add_process(const Heritage& heritage);
   Thread& add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task, int tid);
   Process* find_process(int pid) const;
-  // Of a process that is gone, that with which programs start.
-  Owner owner_of(int pid) const;
+  Owner owner_of(int pid) const override;
   Thread* find_thread(int tid) const;
   // The one that has just run, or else the oldest, or null.
   Thread* last_thread_of(const Process& process) const;
@@ -281,16 +267,11 @@ struct Kernel {
   void end_all(std::optional<int> command = std::nullopt);
   bool has_program() const;
 
-  MachineOptions options;
+  const CallHandlers calls;
   std::shared_ptr<RealFd> clock_file;
-  ClockPage* clock = nullptr;
   int64_t origin_ns = 0;  // the monotonic clock at Time()
-  std::string boot_id;
-  Volume volume;
-  FileTree files;
   ThreadDelays delays{*this};
   BusyComputer busy{*this};
-  std::shared_ptr<Sockets> sockets;
   std::vector<std::weak_ptr<Timer>> timers;
   std::map<uint64_t, MappedFile> mapped_files;  // by the real number of their inode
   size_t mapped_count_after_cleaning = 0;
@@ -325,13 +306,10 @@ struct Kernel {
   uint64_t own_number_count = 0;
   uint64_t calls_until_stall = 0;
   uint64_t choice_count = 0;  // how often several threads were ready
-  uint64_t call_count = 0;
-  uint64_t random_count = 0;
   uint64_t signal_count = 0;
   uint64_t moved_count = 0;  // grows if a waiting call has moved bytes, which may end other waits
   uint64_t memory_count = 0;
   uint64_t digest = 0;
-  std::map<std::string, uint64_t> lacks;
   struct Moment {
     uint64_t call_count;
     int64_t ns;
@@ -346,48 +324,43 @@ struct Kernel {
   std::optional<Stack> stuck_stack;  // of the thread that has caused it
 };
 
-// The beginning of `bytes`, as a string of C.
-std::string excerpt(std::string_view bytes);
-// Servers prepare logs with many megabytes of zeros, which we neither store nor hash.
-inline bool is_padding(std::string_view bytes) {
-  return bytes.size() >= kPageBytes && bytes[0] == '\0' && bytes.starts_with(bytes.substr(1));
-}
-
 // ---- kernel.cpp
 // The kernels of all machines of this process.
 std::vector<Kernel*>& all_kernels();
 
-// ---- sdk_files.cpp
-void add_sdk_files(Kernel& kernel);
-bool is_sdk_output(const Kernel& kernel, const Inode& file);
+// ---- system_files.cpp and proc_files.cpp
+void add_system_files(Kernel& kernel);
+// Runs before each lookup in /proc (proc_files.cpp).
+void refresh_proc(Kernel& kernel, const InodePtr& proc);
+// Java and others take the home directory from /etc/passwd, and not from $HOME.
+void set_home_directory(Kernel& kernel, const std::string& path);
 
 // ---- scheduler.cpp
 int64_t next_yield_ns(const Kernel& kernel, Thread& thread);
 
-// ---- stacks.cpp, runtime_stacks.cpp and core_file.cpp
+// ---- stacks.cpp and core_file.cpp
 std::string thread_text(const Thread& thread);
 std::string state_text(const Thread& thread);
 Stack stack_of(const Kernel& kernel, const Thread& thread);
-// Those that Go, Java or Python print for the thread's process, or only its own, except in Go.
-std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wants_all);
 CoreFile write_core(const Kernel& kernel, const Thread& thread, int signal,
                     const std::string& folder);
+
+// ---- modules.cpp
+std::vector<Module> modules_of(const Kernel& kernel, const Tracee& task);
+
+// ---- call_names.cpp
+// Returns the number as text if it has no name that we know.
+std::string call_name(uint64_t number);
 
 // ---- exec.cpp
 // Replaces the program of the thread's process by `file`, which was named `path`.
 void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
              std::vector<std::string> arguments, const std::vector<std::string>& environment);
 
-// ---- aio_calls.cpp
-void complete_requests(Kernel& kernel);
-
 // ---- memory_limit.cpp
 // Kills the largest processes while the machine needs more memory than it has. The current thread
 // is about to take `more_bytes`.
 void enforce_memory_limit(Kernel& kernel, uint64_t more_bytes = 0);
-
-// ---- damage.cpp
-std::string damage_file(Kernel& kernel, const FileDamage& damage);
 
 // ---- signals.cpp
 void note_crash(Kernel& kernel, const Process& process);
@@ -403,9 +376,5 @@ void deliver_fault(Kernel& kernel, Thread& thread);
 // Undoes the frame of a handler, and returns the former rax.
 int64_t return_from_handler(Thread& thread);
 bool is_on_signal_stack(const Thread& thread);
-
-// ---- futex_calls.cpp
-// Wakes those who wait for the end of the thread, or for its robust mutexes.
-void release_futexes(Kernel& kernel, Thread& thread);
 
 }  // namespace tally::sim::os

@@ -92,7 +92,7 @@ void Kernel::end_thread(Thread& thread) {
   thread.wait.reset();
   thread.futex.reset();
   thread.lock_holder = nullptr;
-  if (breakdown.empty()) release_futexes(*this, thread);
+  if (breakdown.empty()) calls.release_futexes(*this, thread);
   thread.task.reset();
 }
 

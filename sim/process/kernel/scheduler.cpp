@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "core/check.h"
-#include "sim/process/calls/calls.h"
+#include "sim/process/kernel/kernel.h"
 #include "sim/process/kernel/turn.h"
 #include "sim/process/sockets/socket.h"
 
@@ -73,7 +73,7 @@ int64_t answer_call(Kernel& kernel, Thread& thread) {
   // which at worst delays the slowing down.
   const uint64_t first = thread.task->registers.rdi;
   thread.call_key = draw(thread.call_number, first <= INT32_MAX ? first : 0);
-  const int64_t result = CallTable::get().answer({kernel, thread, *thread.process, *thread.task});
+  const int64_t result = kernel.calls.answer(kernel, thread);
   if (kernel.known_calls.size() == kKnownCallsMax) kernel.known_calls.clear();
   if (kernel.known_calls.insert(thread.call_key).second) kernel.idle_call_count = 0;
   return result;
@@ -122,7 +122,7 @@ int64_t find_ready_threads(Kernel& kernel, std::vector<Thread*>& ready) {
     kernel.sockets->poll();
     int64_t next_ns = expire_timers(kernel);
     const uint64_t moved_before = kernel.moved_count;
-    complete_requests(kernel);
+    kernel.calls.complete_requests(kernel);
     // As in the wait queues of Linux, a lock or a connection goes to the longest waiter.
     for (Thread* thread : kernel.waiters) {
       kernel.current = thread;

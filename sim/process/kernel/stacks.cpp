@@ -1,6 +1,6 @@
 // Finds the callers of a thread. It only reads, so it changes no run.
-#include "sim/process/calls/calls.h"
 #include "sim/process/elf/go_table.h"
+#include "sim/process/kernel/kernel.h"
 
 namespace tally::sim::os {
 namespace {

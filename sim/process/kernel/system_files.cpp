@@ -142,24 +142,6 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
 
 }  // namespace
 
-std::string random_uuid(Kernel& kernel) {
-  std::string text;
-  for (const char byte : kernel.random_bytes(16))
-    text += fmt::format("{:02x}", static_cast<uint8_t>(byte));
-  for (const size_t at : {8U, 13U, 18U, 23U}) text.insert(at, 1, '-');
-  return text + "\n";
-}
-
-// Servers read such files for statistics and crash reports, where a lack would hide their crash.
-void check_missing_name(Kernel& kernel, const Inode& directory, const std::string& name) {
-  const std::string_view lacked = directory.lacked_names;
-  if (!kernel.options.runs_test || lacked.empty()) return;
-  if (lacked != "*" && lacked.find(" " + name + " ") == lacked.npos) return;
-  const bool is_of_process = directory.name.find_first_not_of("0123456789") == std::string::npos;
-  kernel.lack(fmt::format("the file {}/{}", is_of_process ? "/proc/PID" : directory.path(), name),
-              ENOENT);
-}
-
 void set_home_directory(Kernel& kernel, const std::string& path) {
   const InodePtr file = kernel.files.add("/etc/passwd", S_IFREG | 0444);
   file->text = [path] { return passwd_text(path); };

@@ -12,11 +12,12 @@
 #include <string>
 #include <vector>
 
-#include "sim/process/machine.h"
+#include "sim/process/base/machine_options.h"
 #include "sim/process/tracer/code.h"
 
 namespace tally::sim::os {
 
+struct Kernel;
 struct Thread;
 
 class ThreadDelays {

@@ -8,6 +8,20 @@
 namespace tally::sim::os {
 namespace {
 
+void trace_cpuid(const Kernel& kernel, const Tracee& task) {
+  const Registers& state = task.registers;
+  if (kernel.options.on_call && static_cast<uint16_t>(task.peek(state.rip).value_or(0)) == 0xa20f) {
+    kernel.options.on_call(fmt::format("[{}] executes a CPUID at {:#x} that needs cpuid_fault",
+                                       kernel.current->tid, state.rip));
+  }
+}
+
+InstructionContext instruction_context(Kernel& kernel, const Tracee& task) {
+  return {.now_ns = kernel.now_ns(),
+          .random_bytes = [&kernel](size_t count) { return kernel.random_bytes(count); },
+          .before_cpuid = [&kernel, &task] { trace_cpuid(kernel, task); }};
+}
+
 class Turn {
  public:
   Turn(Kernel& kernel, Thread& thread, TurnObserver* observer)
@@ -24,7 +38,7 @@ class Turn {
       if (stop == Stop::kCall) return TurnEnd::kCall;
       if (stop == Stop::kBreakpoint && is_at_yield_point()) return TurnEnd::kYield;
       if (stop != Stop::kFault) continue;
-      switch (emulate_instruction(kernel_, task_)) {
+      switch (emulate_instruction(instruction_context(kernel_, task_), task_)) {
         case Instruction::kPatched: ++patched_count; break;
         case Instruction::kTimeStamp: return TurnEnd::kInstruction;
         case Instruction::kOther: return TurnEnd::kFault;

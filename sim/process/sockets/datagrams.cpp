@@ -3,9 +3,9 @@
 
 #include <bit>
 
-#include "sim/process/kernel/kernel.h"
 #include "sim/process/sockets/interfaces.h"
 #include "sim/process/sockets/socket.h"
+#include "sim/process/sockets/socket_layer.h"
 #include "sim/world/sim_udp.h"
 
 namespace tally::sim::os {

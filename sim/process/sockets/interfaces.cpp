@@ -7,7 +7,7 @@
 
 #include <cstring>
 
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/sockets/socket_layer.h"
 
 namespace tally::sim::os {
 namespace {
@@ -17,7 +17,7 @@ void set_request_address(ifreq& request, uint32_t ip) {
   std::memcpy(&request.ifr_addr, &address, sizeof address);
 }
 
-int list_interfaces(const Kernel& kernel, const Tracee& task, uint64_t address) {
+int list_interfaces(const SocketLayer& kernel, const Tracee& task, uint64_t address) {
   auto list = task.get<ifconf>(address);
   std::string bytes;
   for (const Interface& interface : interfaces_of(kernel)) {
@@ -35,7 +35,7 @@ int list_interfaces(const Kernel& kernel, const Tracee& task, uint64_t address) 
 
 }  // namespace
 
-std::array<Interface, 2> interfaces_of(const Kernel& kernel) {
+std::array<Interface, 2> interfaces_of(const SocketLayer& kernel) {
   const uint32_t ip = kernel.own_ip();
   return {{{1, "lo", INADDR_LOOPBACK, IFF_UP | IFF_RUNNING | IFF_LOOPBACK, ARPHRD_LOOPBACK,
             std::string(6, '\0'), 65536},
@@ -43,7 +43,7 @@ std::array<Interface, 2> interfaces_of(const Kernel& kernel) {
             "\2\1" + std::string(bytes_of(htonl(ip))), kMtu}}};
 }
 
-std::string interface_table(const Kernel& kernel) {
+std::string interface_table(const SocketLayer& kernel) {
   std::string text =
       "Inter-|   Receive                                                |  Transmit\n"
       " face |bytes    packets errs drop fifo frame compressed multicast"
@@ -53,7 +53,7 @@ std::string interface_table(const Kernel& kernel) {
   return text;
 }
 
-std::string route_table(const Kernel& kernel) {
+std::string route_table(const SocketLayer& kernel) {
   return fmt::format(
       "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n"
       "eth0\t00000000\t{:08X}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n"
@@ -61,7 +61,7 @@ std::string route_table(const Kernel& kernel) {
       htonl(gateway_of(kernel.own_ip())), htonl(kernel.own_ip() & kSubnetMask), htonl(kSubnetMask));
 }
 
-std::optional<int> interface_ioctl(Kernel& kernel, const Tracee& task, uint32_t request,
+std::optional<int> interface_ioctl(SocketLayer& kernel, const Tracee& task, uint32_t request,
                                    uint64_t address) {
   if (request == SIOCGIFCONF) return list_interfaces(kernel, task, address);
   const bool names_interface = (request >= SIOCGIFNAME && request <= SIOCGIFINDEX) ||

@@ -18,16 +18,17 @@ struct Interface {
 };
 
 // Returns lo and eth0, in this order.
-std::array<Interface, 2> interfaces_of(const Kernel& kernel);
+std::array<Interface, 2> interfaces_of(const SocketLayer& kernel);
 // Returns nullopt if `request` is no ioctl() about interfaces.
-std::optional<int> interface_ioctl(Kernel& kernel, const Tracee& task, uint32_t request,
+std::optional<int> interface_ioctl(SocketLayer& kernel, const Tracee& task, uint32_t request,
                                    uint64_t address);
 // The texts of /proc/net/dev and /proc/net/route.
-std::string interface_table(const Kernel& kernel);
-std::string route_table(const Kernel& kernel);
+std::string interface_table(const SocketLayer& kernel);
+std::string route_table(const SocketLayer& kernel);
 
 // ---- netlink.cpp
 // Returns the datagrams that answer a request from the socket at `port`.
-std::vector<std::string> answer_netlink(Kernel& kernel, std::string_view request, uint32_t port);
+std::vector<std::string> answer_netlink(SocketLayer& kernel, std::string_view request,
+                                        uint32_t port);
 
 }  // namespace tally::sim::os

@@ -1,6 +1,6 @@
 #include "sim/process/sockets/loopback.h"
 
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/sockets/socket_layer.h"
 
 namespace tally::sim::os {
 

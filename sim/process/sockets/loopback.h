@@ -7,11 +7,11 @@
 
 namespace tally::sim::os {
 
-struct Kernel;
+struct SocketLayer;
 
 class Loopback {
  public:
-  explicit Loopback(Kernel& kernel) : kernel_(kernel) {}
+  explicit Loopback(SocketLayer& kernel) : kernel_(kernel) {}
 
   // See Machine::slow_loopback().
   void slow_down(int64_t length_ns_max, uint64_t choice);
@@ -28,7 +28,7 @@ class Loopback {
   int64_t delay_ns() const;
   void deliver(Queue& queue, int64_t until_ns) const;
 
-  Kernel& kernel_;
+  SocketLayer& kernel_;
   int64_t length_ns_max_ = 0;
   uint64_t choice_ = 0;
   uint64_t count_ = 0;

@@ -5,8 +5,8 @@
 #include <net/if.h>
 
 #include "sim/process/elf/binary.h"
-#include "sim/process/kernel/kernel.h"
 #include "sim/process/sockets/interfaces.h"
+#include "sim/process/sockets/socket_layer.h"
 
 namespace tally::sim::os {
 namespace {
@@ -81,7 +81,7 @@ struct NetlinkRoute {
 };
 
 // All other lists, such as that of neighbours, are empty.
-std::vector<std::string> netlink_list(const Kernel& kernel, uint16_t type, uint8_t family) {
+std::vector<std::string> netlink_list(const SocketLayer& kernel, uint16_t type, uint8_t family) {
   const auto [lo, eth0] = interfaces_of(kernel);
   if (type == RTM_GETLINK) return {link_message(lo), link_message(eth0)};
   if (type == RTM_GETADDR) {
@@ -102,7 +102,7 @@ std::vector<std::string> netlink_list(const Kernel& kernel, uint16_t type, uint8
   return {outside.message(), subnet.message()};
 }
 
-std::string look_up_link(const Kernel& kernel, std::string_view body) {
+std::string look_up_link(const SocketLayer& kernel, std::string_view body) {
   const int index = number_at<ifinfomsg>(body, 0).ifi_index;
   const std::string_view name = route_attribute_in<ifinfomsg>(body, IFLA_IFNAME);
   require(index > 0 || !name.empty(), EINVAL);
@@ -113,7 +113,7 @@ std::string look_up_link(const Kernel& kernel, std::string_view body) {
   throw Errno{ENODEV};
 }
 
-std::string look_up_route(Kernel& kernel, std::string_view body) {
+std::string look_up_route(SocketLayer& kernel, std::string_view body) {
   const uint8_t family = number_at<rtmsg>(body, 0).rtm_family;
   if (family == AF_INET6) throw Errno{-kernel.refuse("routes of IPv6", EOPNOTSUPP)};
   require(family == AF_INET, EOPNOTSUPP);
@@ -140,11 +140,10 @@ std::string look_up_route(Kernel& kernel, std::string_view body) {
     if (((route.target ^ eth0.ip) & kSubnetMask) != 0) route.gateway = gateway_of(eth0.ip);
   }
   // Scripts count the words of `ip route get` from either end, so the user must be among them.
-  return route.message() +
-         route_attribute(RTA_UID, bytes_of(kernel.current->process->user.uid.real));
+  return route.message() + route_attribute(RTA_UID, bytes_of(kernel.caller().user.uid.real));
 }
 
-std::string netlink_look_up(Kernel& kernel, uint16_t type, std::string_view body) {
+std::string netlink_look_up(SocketLayer& kernel, uint16_t type, std::string_view body) {
   if (type == RTM_GETLINK) return look_up_link(kernel, body);
   if (type == RTM_GETROUTE) return look_up_route(kernel, body);
   kernel.lack("netlink, except for lists", EOPNOTSUPP);
@@ -152,7 +151,8 @@ std::string netlink_look_up(Kernel& kernel, uint16_t type, std::string_view body
 
 }  // namespace
 
-std::vector<std::string> answer_netlink(Kernel& kernel, std::string_view request, uint32_t port) {
+std::vector<std::string> answer_netlink(SocketLayer& kernel, std::string_view request,
+                                        uint32_t port) {
   const auto asked = number_at<nlmsghdr>(request, 0);
   require(request.size() > sizeof asked, EINVAL);
   const std::string_view body = request.substr(sizeof asked, asked.nlmsg_len - sizeof asked);

@@ -6,7 +6,7 @@
 #include <climits>
 
 #include "core/check.h"
-#include "sim/process/kernel/kernel.h"
+#include "sim/process/sockets/socket_layer.h"
 #include "sim/world/sim_tcp.h"
 #include "sim/world/sim_udp.h"
 
@@ -28,13 +28,13 @@ int errno_of(TcpStatus status) {
   return EIO;
 }
 
-SocketName name_of(const Kernel& kernel, TcpAddress address) {
+SocketName name_of(const SocketLayer& kernel, TcpAddress address) {
   return {kernel.options.addresses.ip_of(address.ip), address.port};
 }
 
 }  // namespace
 
-Sockets::Sockets(Kernel& kernel)
+Sockets::Sockets(SocketLayer& kernel)
     : loopback(kernel),
       kernel_(kernel),
       poller_(std::make_unique<TcpPoller>(*kernel.options.tcp)),
@@ -53,12 +53,12 @@ void Sockets::poll() {
   });
 }
 
-Socket::Socket(Kernel& kernel, int socket_family, int socket_kind, int open_flags)
+Socket::Socket(SocketLayer& kernel, int socket_family, int socket_kind, int open_flags)
     : OpenFile(O_RDWR | (open_flags & O_NONBLOCK)),
       family(socket_family == AF_INET6 ? AF_INET : socket_family),
       is_ipv6(socket_family == AF_INET6),
       kind(socket_kind),
-      owner_pid(kernel.current != nullptr ? kernel.current->process->pid : 0),
+      owner_pid(kernel.has_caller() ? kernel.caller().pid : 0),
       kernel_(kernel),
       incoming_(std::make_shared<Queue>(Queue{.capacity = kSocketBufferBytes, .reader_count = 1})) {
   if (is_ipv6) asked_name_.version = local.version = IpVersion::kBoth;

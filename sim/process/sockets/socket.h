@@ -17,7 +17,7 @@ enum class TcpSocket : uint32_t;
 
 namespace tally::sim::os {
 
-struct Kernel;
+struct SocketLayer;
 class Socket;
 
 // The default of Linux for the buffers of sockets within a machine, and its limit for all.
@@ -28,7 +28,7 @@ inline constexpr int kMtu = 1500;  // between machines
 // All sockets of a machine.
 class Sockets {
  public:
-  explicit Sockets(Kernel& kernel);
+  explicit Sockets(SocketLayer& kernel);
   ~Sockets();
   // Takes note of what has arrived from other machines.
   void poll();
@@ -46,7 +46,7 @@ class Sockets {
 
   void receive_datagrams();
 
-  Kernel& kernel_;
+  SocketLayer& kernel_;
   std::unique_ptr<TcpPoller> poller_;
   std::vector<Socket*> all_;
   std::map<TcpSocket, Socket*> by_wire_;
@@ -57,7 +57,7 @@ class Sockets {
 
 class Socket final : public OpenFile, public std::enable_shared_from_this<Socket> {
  public:
-  Socket(Kernel& kernel, int socket_family, int socket_kind, int open_flags);
+  Socket(SocketLayer& kernel, int socket_family, int socket_kind, int open_flags);
   ~Socket() override;
   static void join(Socket& one, Socket& other);
 
@@ -138,7 +138,7 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   void send_udp(Parcel datagram, SocketName to);
   int64_t send_datagram(Parcel parcel, const SocketName* to);
 
-  Kernel& kernel_;
+  SocketLayer& kernel_;
   TcpSocket wire_{};
   Edges own_edges_{.files = {this}};
   std::map<std::pair<int, int>, std::string> options_;  // by level and name

@@ -4,8 +4,8 @@
 #include <fmt/ranges.h>
 #include <netinet/tcp.h>
 
-#include "sim/process/kernel/kernel.h"
 #include "sim/process/sockets/socket.h"
+#include "sim/process/sockets/socket_layer.h"
 #include "sim/world/sim_tcp.h"
 #include "sim/world/sim_udp.h"
 
@@ -36,10 +36,6 @@ bool SocketName::shares_version(const SocketName& other) const {
 bool SocketName::overlaps(const SocketName& other) const {
   return port == other.port && path == other.path && shares_version(other) &&
          (ip == other.ip || ip == 0 || other.ip == 0);
-}
-
-std::string ip_text(uint32_t ip) {
-  return fmt::format("{}.{}.{}.{}", ip >> 24, ip >> 16 & 0xff, ip >> 8 & 0xff, ip & 0xff);
 }
 
 bool Sockets::has_fixed_port() const {
@@ -126,7 +122,7 @@ void Socket::bind(SocketName name) {
   }
   asked_name_ = name;
   if (name.is_file()) {
-    const Process& process = *kernel_.current->process;
+    const Caller process = kernel_.caller();
     const Found at = kernel_.files.find(process.directory, name.path, false, &process.user);
     require(!at.inode, EADDRINUSE);
     kernel_.files.create(at, S_IFSOCK | (0777 & ~process.umask))->socket = weak_from_this();
@@ -150,7 +146,7 @@ void Socket::bind(SocketName name) {
 Socket* Socket::find_receiver(const SocketName& name, const SocketName& from) const {
   FilePtr bound;
   if (name.is_file()) {
-    const Process& process = *kernel_.current->process;
+    const Caller process = kernel_.caller();
     const InodePtr file =
         kernel_.files.find(process.directory, name.path, true, &process.user).inode;
     require(file != nullptr, ENOENT);

@@ -8,8 +8,8 @@
 #include <climits>
 #include <cstring>
 
-#include "sim/process/calls/calls.h"
 #include "sim/process/sockets/socket.h"
+#include "sim/process/sockets/socket_layer.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim::os {
@@ -123,7 +123,7 @@ size_t capacity_for_test(const Queue& queue, int family) {
                   kLoopbackSegmentBytes);
 }
 
-[[noreturn]] void refuse_option(Kernel& kernel, int level, int name) {
+[[noreturn]] void refuse_option(SocketLayer& kernel, int level, int name) {
   const std::string what = fmt::format("the socket option {} of the level {}", name, level);
   throw Errno{-kernel.refuse(what, ENOPROTOOPT)};
 }

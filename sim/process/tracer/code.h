@@ -11,7 +11,7 @@
 
 namespace tally::sim::os {
 
-struct Kernel;
+inline constexpr std::string_view kOwnDescriptors = "/proc/self/fd/";
 
 // An executable mapping of a file.
 struct Module {
@@ -20,8 +20,7 @@ struct Module {
   uint64_t begin, end;
 };
 
-std::vector<Module> modules_of(const Kernel& kernel, const Tracee& task);
-// Returns null outside of them.
+// Returns null outside of `modules`.
 const Module* module_at(const std::vector<Module>& modules, uint64_t address);
 // Returns a path for other programs. A file that is only in a machine is copied into `folder`.
 std::string real_path_of(const Binary& binary, const std::string& folder);

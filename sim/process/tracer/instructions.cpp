@@ -1,9 +1,11 @@
 // The instructions that we execute for a program.
+#include <tuple>
+
 #include "sim/process/elf/binary.h"
 #include "sim/process/elf/decode.h"
 #include "sim/process/elf/patches.h"
-#include "sim/process/kernel/kernel.h"
 #include "sim/process/tracer/address_space.h"
+#include "sim/process/tracer/processor.h"
 
 namespace tally::sim::os {
 namespace {
@@ -30,19 +32,16 @@ void set_result(Registers& state, const ZydisDecodedOperand& target, uint64_t va
   whole = (target.size == 16 ? whole >> 16 << 16 : 0) | value >> (64 - target.size);
 }
 
-void answer_cpuid(const Kernel& kernel, Tracee& task) {
+void answer_cpuid(const InstructionContext& context, Tracee& task) {
+  context.before_cpuid();
   Registers& state = task.registers;
-  if (kernel.options.on_call && static_cast<uint16_t>(task.peek(state.rip).value_or(0)) == 0xa20f) {
-    kernel.options.on_call(fmt::format("[{}] executes a CPUID at {:#x} that needs cpuid_fault",
-                                       kernel.current->tid, state.rip));
-  }
   std::tie(state.rax, state.rbx, state.rcx, state.rdx) = std::tuple_cat(
       cpuid_answer(static_cast<uint32_t>(state.rax), static_cast<uint32_t>(state.rcx)));
 }
 
 }  // namespace
 
-Instruction emulate_instruction(Kernel& kernel, Tracee& task) {
+Instruction emulate_instruction(const InstructionContext& context, Tracee& task) {
   Decoded one;
   if (task.fault().si_signo != SIGSEGV || task.fault().si_code != SI_KERNEL ||
       !decode_next(task, one))
@@ -51,18 +50,18 @@ Instruction emulate_instruction(Kernel& kernel, Tracee& task) {
   switch (one.mnemonic) {
     case ZYDIS_MNEMONIC_RDTSCP: state.rcx = 0; [[fallthrough]];
     case ZYDIS_MNEMONIC_RDTSC:
-      state.rax = static_cast<uint32_t>(kernel.now_ns());  // the processor runs at 1 GHz
-      state.rdx = static_cast<uint64_t>(kernel.now_ns()) >> 32;
+      state.rax = static_cast<uint32_t>(context.now_ns);  // the processor runs at 1 GHz
+      state.rdx = static_cast<uint64_t>(context.now_ns) >> 32;
       state.rip += one.length;
       return Instruction::kTimeStamp;
-    case ZYDIS_MNEMONIC_CPUID: answer_cpuid(kernel, task); break;
+    case ZYDIS_MNEMONIC_CPUID: answer_cpuid(context, task); break;
     case ZYDIS_MNEMONIC_XGETBV:
       state.rax = enabled_state_parts();
       state.rdx = 0;
       break;
     case ZYDIS_MNEMONIC_RDRAND:
     case ZYDIS_MNEMONIC_RDSEED:
-      set_result(state, one.operands[0], number_at<uint64_t>(kernel.random_bytes(8), 0));
+      set_result(state, one.operands[0], number_at<uint64_t>(context.random_bytes(8), 0));
       state.eflags = (state.eflags & ~kArithmeticFlags) | ZYDIS_CPUFLAG_CF;
       break;
     case ZYDIS_MNEMONIC_RDPID: set_result(state, one.operands[0], 0); break;

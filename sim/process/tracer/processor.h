@@ -2,20 +2,26 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 
 #include "sim/process/tracer/tracee.h"
 
 namespace tally::sim::os {
 
-struct Kernel;
-
 // Many instructions leave some of these undefined, and processors then differ.
 inline constexpr uint64_t kArithmeticFlags = 0x8d5;
 
+// What emulated instructions need from their machine.
+struct InstructionContext {
+  int64_t now_ns;
+  std::function<std::string(size_t count)> random_bytes;
+  std::function<void()> before_cpuid;
+};
+
 // If the task has faulted at RDTSC, RDTSCP or a patch, executes this for it and says which it was.
 enum class Instruction : uint8_t { kOther, kPatched, kTimeStamp };
-Instruction emulate_instruction(Kernel& kernel, Tracee& task);
+Instruction emulate_instruction(const InstructionContext& context, Tracee& task);
 // The same for XSAVEC, which QEMU and processors before 2015 lack.
 bool emulate_xsavec(Tracee& task);
 

@@ -14,7 +14,6 @@
 #include <array>
 #include <atomic>
 
-#include "sim/process/machine.h"
 #include "sim/process/tracer/processor.h"
 #include "sim/process/tracer/tracee.h"
 

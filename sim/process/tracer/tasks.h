@@ -5,6 +5,8 @@
 
 #include <sys/types.h>
 
+#include "core/types.h"
+
 namespace tally::sim::os {
 
 // Throws Breakdown if there are too many.
@@ -15,3 +17,11 @@ void remove_task(pid_t pid);
 void forget_tasks();
 
 }  // namespace tally::sim::os
+
+namespace tally::sim {
+
+// The processor time of all programs of this process's machines that are still running. Those that
+// have ended count as children in getrusage(). A signal handler may call this.
+Duration running_programs_cpu_time();
+
+}  // namespace tally::sim

@@ -1,0 +1,52 @@
+// The part of a kernel that all its layers use: the options, the clock and random numbers.
+#pragma once
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/draw.h"
+#include "sim/plan/streams.h"
+#include "sim/process/base/machine_observer.h"
+#include "sim/process/base/machine_options.h"
+#include "sim/process/base/times.h"
+#include "sim/process/tracer/runtime.h"
+#include "sim/process/tracer/tracee.h"
+
+namespace tally::sim::os {
+
+// FileLayer, SocketLayer and Kernel extend this in turn. Only Kernel implements their virtual
+// functions, so the members of a layer must not call these while they are made or destroyed.
+struct KernelBase {
+  explicit KernelBase(MachineOptions given) : options(std::move(given)) {}
+  virtual ~KernelBase() = default;
+  KernelBase(const KernelBase&) = delete;
+
+  int64_t now_ns() const { return clock->monotonic_ns; }
+  int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
+  uint32_t own_ip() const { return options.addresses.ip_of(options.number); }
+  uint64_t draw(Stream stream, uint64_t key) const {
+    return tally::draw(options.seed, static_cast<uint64_t>(stream), options.number, key);
+  }
+  std::string random_bytes(size_t count);
+  void remark(const std::string& text) const;
+  MachineObserver& observer() const;
+  // Notes that we lack `what`, and fails the call.
+  [[noreturn]] void lack(const std::string& what, int error);
+
+  MachineOptions options;
+  ClockPage* clock = nullptr;
+  uint64_t call_count = 0;
+  uint64_t random_count = 0;
+  std::map<std::string, uint64_t> lacks;
+};
+
+std::string random_uuid(KernelBase& kernel);
+// The beginning of `bytes`, as a string of C.
+std::string excerpt(std::string_view bytes);
+// Servers prepare logs with many megabytes of zeros, which we neither store nor hash.
+inline bool is_padding(std::string_view bytes) {
+  return bytes.size() >= kPageBytes && bytes[0] == '\0' && bytes.starts_with(bytes.substr(1));
+}
+
+}  // namespace tally::sim::os
