@@ -1,4 +1,4 @@
-# Builds one library from each of the folders core/, storage/, sim/ and net/, their entry points
+# Builds the libraries from the folders core/, storage/, sim/ and net/, their entry points
 # from lib/, and the programs from tools/. CMake finds the source files by itself, so a new file
 # needs no change here. Programs are written to bin/ in the build directory. People normally build
 # with `./dev build [PRESET]`.
@@ -6,7 +6,7 @@
 # Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
 # (docs/start/install.md).
 cmake_minimum_required(VERSION 3.25)
-project(tally VERSION 0.7.0 LANGUAGES CXX)
+project(tally VERSION 0.8.0 LANGUAGES CXX)
 include(GNUInstallDirs)
 
 set(CMAKE_CXX_STANDARD 20)
@@ -73,6 +73,14 @@ if(TALLY_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 add_link_options(LINKER:--as-needed,--gc-sections)
+# lld links six times as fast as the default linker, but cannot optimise gcc's objects as it links.
+find_program(lld ld.lld NO_CACHE)
+if(lld AND PROJECT_IS_TOP_LEVEL AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION AND NOT CMAKE_LINKER_TYPE
+   AND NOT "${CMAKE_CXX_FLAGS} ${CMAKE_EXE_LINKER_FLAGS}" MATCHES "-flto|-fuse-ld")
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=lld TALLY_LLD_WORKS)
+  add_link_options($<$<BOOL:${TALLY_LLD_WORKS}>:-fuse-ld=lld>)
+endif()
 
 # The compiler flags for the project's own sources. Generated sources are compiled without these
 # warnings.
@@ -90,25 +98,17 @@ target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
 # Neither a server nor a sweep spends much time in files whose paths begin like this.
 set(cold_paths
-  lib/cli/ lib/serve lib/simulator/ net/admin/ net/server/config sim/checker/html sim/page/
-  sim/plan/ sim/process/ sim/programs/ sim/replay/ sim/tally/plan/ sim/tally/server/ storage/dump
-  storage/migration/ tools/tallyctl.cpp tools/tallyctl/backup tools/tallyctl/members
-  tools/tallyctl/numbers tools/tallyproxy tools/tallysim_run)
-# One run at the node level needs no files whose paths begin like this, so tallysim_run does not
-# wait for them. If it cannot be linked, take the file with the missing function out of this list.
-set(later_paths
-  "lib/simulator/(check|coverage|debug|diverge|explain|junit|merge|play|random_plan|shrink)"
-  "lib/simulator/(simulate|sweep[.]|sweep_checkers|sweep_page|sweep_s|sweep_workers)"
-  "lib/simulator/(testing|threads|web_server|xml)"
-  "sim/checker/(calls|cell|check_text|digraph|edn|first_value|history_reader|html|jepsen|mutex)"
-  "sim/checker/(queue|set|transaction)" sim/foreign/ sim/page/
-  "sim/replay/(default_subject|export|program_log|report|shrink|sides|sweep)"
-  "sim/workload/(call_|model_workload|resp_reply)")
+  lib/cli/ lib/serve lib/simulator/ lib/testing/ net/admin/ net/server/config sim/checker/html/
+  sim/cli/ sim/explain/ sim/page/ sim/plan/ sim/process/ sim/programs/ sim/replay/ sim/report/
+  sim/shrink/ sim/tally/plan/ sim/tally/server/ storage/dump storage/migration/ tools/tallyctl.cpp
+  tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy
+  tools/tallysim_run)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/members.cpp  # the simulator of another system links only this part of core/raft
   core/raft/election.cpp sim/world/world.cpp net/posix/posix_disk.cpp  # tests link patched copies
-  sim/checker/order_search.cpp tests/checker/handmade_test.cpp
+  sim/checker/orders/order_search.cpp net/http/parser.cpp tests/checker/handmade_test.cpp
+  tests/net/fuzz_corpus_test.cpp
 )
 
 find_program(CCACHE ccache)
@@ -132,18 +132,6 @@ function(tally_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" HEADERS "SOURCES;EXCEPT;LIBRARIES")
   add_library(${name} STATIC)
   tally_sources(${name} HEADERS ${arg_HEADERS} SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
-  target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} fmt::fmt)
-endfunction()
-
-# Makes a library of the simulator in the same way. Its files outside `later_paths` also form the
-# object library NAME_first, which can be built without the others.
-function(tally_library_in_two_parts name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;EXCEPT;LIBRARIES")
-  add_library(${name}_first OBJECT)
-  tally_sources(${name}_first PART first HEADERS sim SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
-  target_link_libraries(${name}_first PRIVATE tally_sim_proto fmt::fmt)
-  add_library(${name} STATIC $<TARGET_OBJECTS:${name}_first>)
-  tally_sources(${name} PART later HEADERS sim SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
   target_link_libraries(${name} PUBLIC ${arg_LIBRARIES} fmt::fmt)
 endfunction()
 
@@ -180,47 +168,12 @@ set(common_headers algorithm charconv chrono deque filesystem fstream functional
   set span string variant vector fmt/format.h fmt/ranges.h google/protobuf/text_format.h
   core/check.h core/env.h core/state_machine.h core/wire/message.h core/wire/wire.pb.h)
 tally_precompile(core HEADERS ${common_headers} LIBRARIES tally_core_proto)
-tally_precompile(sim HEADERS ${common_headers} sim/raft/raft_cluster.h sim/world/world.h
-  LIBRARIES tally_sim_proto)
+tally_precompile(sim HEADERS ${common_headers} sim/world/world.h LIBRARIES tally_sim_proto)
 
 tally_library(tally_core HEADERS core SOURCES core LIBRARIES tally_core_proto)
 # Programs that include the installed headers need C++20, too.
 target_compile_features(tally_core PUBLIC cxx_std_20)
 tally_library(tally_storage HEADERS core SOURCES storage LIBRARIES tally_core)
-tally_library_in_two_parts(tally_sim SOURCES sim EXCEPT sim/tally/server sim/process sim/programs
-  LIBRARIES tally_storage tally_sim_proto)
-target_link_libraries(tally_sim PRIVATE simdjson::simdjson)
-# Some random runs begin like one of the scenarios, so all scenarios are a part of the simulator.
-file(GLOB scenario_files CONFIGURE_DEPENDS scenarios/*.txtpb)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${scenario_files})
-set(scenario_texts "")
-foreach(scenario_file ${scenario_files})
-  file(READ ${scenario_file} text)
-  string(APPEND scenario_texts "R\"scenario(${text})scenario\",\n")
-endforeach()
-file(CONFIGURE OUTPUT ${GENERATED_DIR}/sim/plan/scenario_texts.cpp @ONLY CONTENT
-  "#include \"sim/plan/scenario_texts.h\"\n\n\
-namespace tally::sim {\n\n\
-std::span<const std::string_view> scenario_texts() {\n\
-static constexpr std::string_view kTexts[] = {\n${scenario_texts}};\n\
-return kTexts;\n}\n\n}  // namespace tally::sim\n")
-target_sources(tally_sim_first PRIVATE ${GENERATED_DIR}/sim/plan/scenario_texts.cpp)
-# The styles and scripts of the web pages that tallysim writes are a part of the simulator, too.
-file(GLOB page_files CONFIGURE_DEPENDS sim/page/*.css sim/page/*.js sim/page/*.html)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page_files})
-set(page_contents "")
-foreach(file ${page_files})
-  file(READ ${file} text)
-  get_filename_component(name ${file} NAME)
-  string(APPEND page_contents "{\"${name}\", R\"page(${text})page\"},\n")
-endforeach()
-file(CONFIGURE OUTPUT ${GENERATED_DIR}/sim/page/page_files.cpp @ONLY CONTENT
-  "#include \"sim/page/page.h\"\n\n\
-namespace tally::sim {\n\n\
-std::span<const PageFile> page_files() {\n\
-static constexpr PageFile kFiles[] = {\n${page_contents}};\n\
-return kFiles;\n}\n\n}  // namespace tally::sim\n")
-target_sources(tally_sim PRIVATE ${GENERATED_DIR}/sim/page/page_files.cpp)
 tally_library(tally_net HEADERS core SOURCES net LIBRARIES tally_storage tally_net_proto)
 target_link_libraries(tally_net PUBLIC Threads::Threads OpenSSL::SSL
   PRIVATE prometheus-cpp::core simdjson::simdjson http_parser)
@@ -244,28 +197,17 @@ target_include_directories(tally_commit PUBLIC $<BUILD_INTERFACE:${GENERATED_DIR
 # ---- Programs -----------------------------------------------------------------------------------
 
 tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage tally_commit)
-# These two libraries are the programs tallyd and tallysim for any state machine.
+# tally_server and tally_simulator are the programs tallyd and tallysim for any state machine.
 tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
   LIBRARIES tally_net tally_tools)
-# libevent is the HTTP server of `tallysim play`.
-tally_library_in_two_parts(tally_simulator SOURCES lib/simulator
-  LIBRARIES tally_sim tally_tools Threads::Threads event_core event_extra)
-target_link_libraries(tally_simulator PRIVATE simdjson::simdjson)
-target_link_libraries(tally_simulator_first PRIVATE tally_commit CLI11::CLI11)
-foreach(library tally_tools tally_server tally_simulator)
+include(sim/libraries.cmake)
+tally_library(tally_testing HEADERS sim SOURCES lib/testing
+  LIBRARIES tally_runner tally_foreign tally_calls)
+tally_library(tally_simulator HEADERS sim SOURCES lib/simulator
+  LIBRARIES tally_testing tally_commands)
+foreach(library tally_tools tally_server tally_runner tally_commands)
   target_link_libraries(${library} PRIVATE $<BUILD_INTERFACE:CLI11::CLI11>)
 endforeach()
-# The server level of the simulator is a library of its own, because only it needs net/.
-tally_library(tally_sim_server HEADERS sim SOURCES sim/tally/server LIBRARIES tally_sim tally_net)
-if(TALLY_LIBDW AND TALLY_LIBELF AND TALLY_ZYDIS AND TALLY_LIBARCHIVE)
-  tally_library(tally_process HEADERS sim SOURCES sim/process
-    LIBRARIES tally_sim ${TALLY_LIBDW} ${TALLY_LIBELF} ${TALLY_ZYDIS} ${TALLY_LIBARCHIVE}
-      OpenSSL::Crypto)
-  target_link_libraries(tally_process PRIVATE simdjson::simdjson)
-  tally_library(tally_programs HEADERS sim SOURCES sim/programs LIBRARIES tally_process)
-else()
-  add_compile_definitions(TALLY_WITHOUT_PROGRAMS)
-endif()
 
 function(tally_finish_program name)
   target_link_libraries(${name} PRIVATE tally_flags ${ARGN} tally_commit CLI11::CLI11)
@@ -295,11 +237,11 @@ function(tally_program name)
 endfunction()
 
 tally_program(tallysim tally_simulator tally_sim_server $<TARGET_NAME_IF_EXISTS:tally_programs>)
-tally_link_hot_first(tallysim tally_sim_first tally_sim)
+tally_link_hot_first(tallysim tally_checker tally_world tally_sim tally_histories)
 add_executable(tallysim_run)
-tally_link_hot_first(tallysim_run tally_core tally_storage tally_sim_first)
+tally_link_hot_first(tallysim_run tally_core tally_storage tally_checker tally_world tally_sim)
 tally_sources(tallysim_run HEADERS sim SOURCES tools/tallysim_run.cpp)
-tally_finish_program(tallysim_run tally_sim_first tally_simulator_first tally_tools tally_sim_proto)
+tally_finish_program(tallysim_run tally_runner tally_sim)
 set_target_properties(tallysim_run PROPERTIES
   RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/libexec)
 tally_program(tallyd tally_server)
@@ -307,14 +249,14 @@ tally_program(tallyproxy tally_net tally_tools)
 set(sources_of_tallyctl tools/tallyctl)
 tally_program(tallyctl tally_server)
 
-include(packaging/libraries.cmake)
+include(tools/packaging/libraries.cmake)
 
 # The rest is only for the development of Tally.
 if(NOT PROJECT_IS_TOP_LEVEL)
   return()
 endif()
-include(packaging/install.cmake)
-add_subdirectory(bench)
+include(tools/packaging/install.cmake)
+add_subdirectory(tools/bench bench)
 
 # libraftsim runs Debian's libraft in the simulator. Only `./dev foreign` builds this program, and
 # installs the library for it.
@@ -327,7 +269,7 @@ target_link_libraries(libraftsim PRIVATE tally_flags tally_simulator raft)
 if(TALLY_FUZZ)
   foreach(fuzz recovery frame config resp http peer history)
     add_executable(${fuzz}_fuzz tests/fuzz/${fuzz}.cpp)
-    target_link_libraries(${fuzz}_fuzz PRIVATE tally_flags tally_sim)
+    target_link_libraries(${fuzz}_fuzz PRIVATE tally_flags tally_sim tally_histories)
     target_link_options(${fuzz}_fuzz PRIVATE -fsanitize=fuzzer)
   endforeach()
   foreach(fuzz frame config resp http)

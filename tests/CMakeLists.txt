@@ -1,11 +1,14 @@
-# Builds the C++ tests, and registers all tests with ctest. There are two programs: tally_tests
-# contains the tests of the code that runs in a node, and sim_tests contains the tests of the
-# simulator and of the history checker.
+# Builds the C++ tests, and registers all tests with ctest. Each layer has a program, LAYER_tests,
+# and its tests have the layer as their label. The label `unit` means that a test needs nothing but
+# the build.
 #
-# Each Python script with a name like *_test.py is a single test for ctest. All tests run at the top
+# Each Python script with a name like *_test.py is a single test for ctest. Scripts run at the top
 # of the source tree, and find the programs in the directory TALLY_BIN_DIR. ./dev takes only this
 # list from ctest, and runs the tests with tools/dev/run_tests.py.
 include(GoogleTest)
+
+# ./dev asks for this target when it needs the list of tests, and perhaps no program.
+add_custom_target(test_list)
 
 set(test_environment TALLY_BIN_DIR=${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 
@@ -25,28 +28,47 @@ target_link_libraries(tally_test_flags INTERFACE
 tally_precompile(test HEADERS ${common_headers} gmock/gmock.h gtest/gtest.h rapidcheck.h
   LIBRARIES tally_test_flags tally_core_proto)
 
-# tally_test_program(NAME PATH...) builds a program with the C++ tests in these files and folders.
-function(tally_test_program name)
+# Only this library has an absolute path, so that ccache can share the tests between checkouts.
+add_library(tally_test_support OBJECT property_seed.cpp surroundings.cpp)
+target_compile_definitions(tally_test_support PRIVATE TALLY_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+target_link_libraries(tally_test_support PUBLIC tally_flags tally_test_flags tally_commit)
+
+# tally_tests(LAYER [UNIT] SOURCES FOLDER [EXCEPT FOLDER...] [HOT LIBRARY...] LIBRARIES LIBRARY...)
+# builds the program LAYER_tests. HOT goes to tally_link_hot_first().
+function(tally_tests layer)
+  cmake_parse_arguments(PARSE_ARGV 1 arg UNIT SOURCES "EXCEPT;HOT;LIBRARIES")
+  set(name ${layer}_tests)
   add_executable(${name})
-  tally_sources(${name} HEADERS test SOURCES ${ARGN} tests/property_seed.cpp)
-  # With an absolute path, ccache would compile all tests again in each checkout.
-  target_compile_definitions(${name} PRIVATE TALLY_SOURCE_DIR=".")
-  target_link_libraries(${name} PRIVATE
-    tally_sim tally_net tally_commit CLI11::CLI11 tally_test_flags)
-  tally_link_hot_first(${name} tally_core tally_storage tally_sim_first tally_sim)
+  tally_sources(${name} HEADERS test SOURCES ${arg_SOURCES} EXCEPT ${arg_EXCEPT})
+  target_link_libraries(${name} PRIVATE ${arg_LIBRARIES} tally_test_support)
+  tally_link_hot_first(${name} tally_core ${arg_HOT})
   # ctest puts these words before the program.
   set_target_properties(${name} PROPERTIES CROSSCOMPILING_EMULATOR "${beside_clusters}")
+  set(labels LABELS ${layer})
+  if(arg_UNIT)
+    list(APPEND labels LABELS unit)
+  endif()
   gtest_discover_tests(${name}
     DISCOVERY_MODE PRE_TEST
     DISCOVERY_TIMEOUT 60
-    WORKING_DIRECTORY ${CMAKE_SOURCE_DIR}
-    PROPERTIES TIMEOUT 600 ENVIRONMENT "${test_environment}")
+    PROPERTIES TIMEOUT 600 ${labels})
 endfunction()
 
-tally_test_program(tally_tests tests/core tests/storage tests/net tests/fuzz_corpus_test.cpp)
-tally_test_program(sim_tests tests/sim tests/checker)
-target_link_libraries(sim_tests PRIVATE tally_simulator tally_sim_server
-  $<TARGET_NAME_IF_EXISTS:tally_programs>)
+set(simulator tally_storage tally_checker tally_world tally_sim)
+tally_tests(core UNIT SOURCES tests/core LIBRARIES tally_core)
+tally_tests(storage UNIT SOURCES tests/storage HOT tally_storage tally_world
+  LIBRARIES tally_storage tally_world)
+tally_tests(checker UNIT SOURCES tests/checker HOT tally_checker tally_histories
+  LIBRARIES tally_histories)
+tally_tests(sim UNIT SOURCES tests/sim EXCEPT tests/sim/server tests/sim/programs HOT ${simulator}
+  LIBRARIES tally_testing tally_reports)
+tally_tests(net SOURCES tests/net HOT tally_storage LIBRARIES tally_net tally_world)
+target_sources(net_tests PRIVATE core/forger.cpp)
+tally_tests(server SOURCES tests/sim/server HOT ${simulator} LIBRARIES tally_sim_server)
+if(TARGET tally_programs)
+  tally_tests(programs SOURCES tests/sim/programs HOT ${simulator}
+    LIBRARIES tally_programs tally_runner tally_sim_server)
+endif()
 
 # Builds two more versions of tallysim, each with a patched sim/world/world.cpp. In the first, event
 # 1500 happens one nanosecond later, and `tallysim diverge` must find this event. The second has
@@ -103,7 +125,6 @@ if(NOT TALLY_SANITIZE)
   target_link_libraries(odd_system PRIVATE tally_flags ${CMAKE_DL_LIBS})
   set_target_properties(odd_system PROPERTIES
     PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
-  list(APPEND test_environment TALLY_ODD_SYSTEM_LIBRARY=${CMAKE_CURRENT_BINARY_DIR}/odd_system.so)
 endif()
 
 add_executable(slow_disk cluster/slow_disk.cpp)
@@ -125,5 +146,6 @@ foreach(script IN LISTS scripts)
     list(PREPEND command ${beside_clusters})
   endif()
   add_test(NAME ${name} COMMAND ${command} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  set_tests_properties(${name} PROPERTIES TIMEOUT 900 ${schedule} ENVIRONMENT "${test_environment}")
+  set_tests_properties(${name} PROPERTIES TIMEOUT 900 ${schedule} LABELS scripts SKIP_RETURN_CODE 77
+    ENVIRONMENT "${test_environment}")
 endforeach()

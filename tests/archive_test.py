@@ -34,8 +34,9 @@ class Archive(unittest.TestCase):
     def setUpClass(cls) -> None:
         cls.home = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.home.chmod(0o755)
-        cls.archive = pathlib.Path(output_of(sys.executable, "-B", TOP / "packaging/archive.py",
-                                             BUILD, cls.home, "--level", 0).strip())
+        script = TOP / "tools/packaging/archive.py"
+        cls.archive = pathlib.Path(output_of(sys.executable, "-B", script, BUILD, cls.home,
+                                             "--level", 0).strip())
         cls.unpacked = cls.home / "any where: $here"
         cls.unpacked.mkdir()
         output_of("tar", "-xzf", cls.archive, "--strip-components=1", "-C", cls.unpacked)

@@ -9,7 +9,9 @@ import subprocess
 import tempfile
 import unittest
 
-TOP = pathlib.Path(__file__).resolve().parents[1]
+import testing
+from testing import TOP
+
 PROJECT = f"""cmake_minimum_required(VERSION 3.25)
 project(small LANGUAGES CXX)
 include("{TOP}/tools/dev/units.cmake")
@@ -60,6 +62,7 @@ class Sources(InFolder):
         self.assertEqual(self.sources_id("moved tree", commit="4567def"), known[-1])
 
 
+@testing.needs("ninja")
 class Units(InFolder):
     def units_of(self, private_code, *flags):
         """Builds files with this private code. Returns the files of each unit, as one string."""
@@ -71,9 +74,18 @@ class Units(InFolder):
         texts = [unit.read_text() for unit in self.home.glob("build/units/**/*.cpp")]
         return sorted(" ".join(re.findall(r"(\w+)\.cpp", text)) for text in texts)
 
-    def test_folders_and_cold_files_have_their_own_units(self):
+    def test_small_folders_share_a_unit_but_not_with_cold_files(self):
         self.assertEqual(self.units_of({"a": "", "b": "", "cold": "", "new/c": ""}),
-                         ["a b", "c", "cold"])
+                         ["a b c", "cold"])
+
+    def test_a_folder_is_not_torn_apart_to_fill_a_unit(self):
+        files = {f"{folder}/{folder}{number:02}": "" for folder in "ab" for number in range(15)}
+        self.assertEqual([{name[0] for name in unit.split()} for unit in self.units_of(files)],
+                         [{"a"}, {"b"}])
+
+    def test_folders_with_the_same_private_name_are_kept_apart(self):
+        self.assertEqual(self.units_of({"a/a": "int x = 1;", "b/b": "int x = 2;", "c/c": ""}),
+                         ["a c", "b"])
 
     def test_files_with_the_same_private_name_are_kept_apart(self):
         files = {"a": "int x[] = {1};", "b": "struct x final {};", "c": "void x(int) {}",
@@ -99,6 +111,7 @@ class Units(InFolder):
         self.call("build/main")
 
 
+@testing.needs("ninja")
 class Configuring(InFolder):
     def configure(self, *flags, **options):
         return self.call("cmake", "-S", TOP, "--preset", "release", "-B", self.home,
@@ -108,6 +121,14 @@ class Configuring(InFolder):
         for value in ("ON", ""):
             self.configure(TALLY_WERROR=value)
             self.assertEqual("-Werror" in (self.home / "build.ninja").read_text(), bool(value))
+
+    def test_the_quick_tests_build_no_higher_layer(self):
+        self.configure("-DTALLY_TESTS=ON")
+        for layer, unwanted in (("core", "storage|sim|net"), ("checker", "storage|sim|net"),
+                                ("sim", "net|process|programs|commands")):
+            commands = self.call("ninja", "-t", "commands", f"{layer}_tests")
+            self.assertIn("/tally_core.dir/", commands)
+            self.assertEqual(re.findall(rf"/tally_({unwanted})\.dir/", commands), [], layer)
 
     def test_one_error_names_all_missing_libraries(self):
         said = self.configure("-DCMAKE_DISABLE_FIND_PACKAGE_fmt=ON",
@@ -131,7 +152,7 @@ class DevWithoutApt(InFolder):
         self.assertIn("install these programs: cmake ninja protoc\n", self.dev({"g++": ""}, 3))
 
     def test_a_build_is_announced_and_shows_progress_and_errors_in_a_pipe(self):
-        ninja = """[ "$3" != -t ] || exec seq -f 'g++ -o a/units/%g.o -c a.cpp' 60
+        ninja = """[ "$3" != -t ] || exec seq -f 'g++ -o a/units/%g.o -c a.cpp' 120
             echo '[step 3 of 9] a.o'; printf 'an '; sleep 3; echo error; exit 1"""
         said = self.dev({"g++": "sleep 1", "cmake": "", "protoc": "", "ninja": ninja}, 3)
         self.assertRegex(said, r"(?s)takes about \d+ CPU minutes.*release: step 3 of 9\n.*an error")
@@ -140,4 +161,4 @@ class DevWithoutApt(InFolder):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -17,6 +17,7 @@ import testing
 TOP = pathlib.Path(__file__).resolve().parents[1]
 BUILD = testing.BUILD
 CHECKS = "tools/dev/checks.sh"
+LAYERS = "core", "storage", "checker", "sim", "net", "server", "programs"
 # Each step says its name, and fails in its middle if the variable FAILS has this name.
 STEPS = """
 for one in "${steps_of_ci[@]}" "${steps_of_full[@]}"; do
@@ -26,7 +27,7 @@ done
 """
 NO_INSTALLATION = """
 need() { echo "needs ${*:2}"; }; need_servers() { need "$@"; }; need_node_clients() { need - npm; }
-build() { :; }
+need_conda() { :; }; build() { echo "builds $*"; }
 """
 CPP_TESTS = """#include <gtest/gtest.h>
 #include <unistd.h>
@@ -86,6 +87,8 @@ class Tiers(DevTest):
     def setUp(self):
         super().setUp()
         self.append("build/release/CTestTestfile.cmake", f'subdirs("{BUILD}")')
+        shutil.rmtree(self.home / "tests")
+        (self.home / "tests").symlink_to(TOP / "tests")
         runner = self.home / "tools/dev/run_tests.py"
         only_names = "def run(tests, *_): [print('runs', one.name) for one in tests]\n"
         runner.write_text(runner.read_text().replace("if __name__", only_names + "if __name__"))
@@ -97,12 +100,29 @@ class Tiers(DevTest):
         cpp = [name for name in quick + rest if name[0].isupper()]
         self.assertCountEqual([name for name in rest if name not in cpp], scripts)
         self.assertCountEqual(cpp + scripts, every)
-        listed = "".join(subprocess.check_output([BUILD / "bin" / program, "--gtest_list_tests"],
-                                                 cwd=TOP, text=True)
-                         for program in ("tally_tests", "sim_tests"))
-        self.assertEqual(len(cpp), len(re.findall(r"(?m)^  \S", listed)))
-        self.assertEqual({name.partition(".")[0] for name in quick if name not in cpp},
-                         {"server_scenarios", "real_cluster", "releases", "servers"})
+        self.assertEqual(len(cpp), len(re.findall(r"(?m)^  \S", "".join(map(self.listed, LAYERS)))))
+        self.assertEqual([name for name in quick if name not in cpp], [])
+
+    def listed(self, layer):
+        return subprocess.check_output([BUILD / f"bin/{layer}_tests", "--gtest_list_tests"],
+                                       cwd=self.home, text=True)
+
+    def test_a_name_builds_only_what_its_tests_need(self):
+        for name, wanted in (("", "checker_tests core_tests sim_tests storage_tests"),
+                             ("RaftPaper", "core_tests"), ("net", "net_tests"), ("structure", ""),
+                             ("RecoveryFuzz.Mutations", "storage_tests"),
+                             ("play_test.py", "tallysim"),
+                             ("test_appends_keep_a_prefix", "run_simulated static_probe")):
+            built = re.search("builds release test_list ?(.*)", self.dev("test", *name.split()))[1]
+            self.assertEqual(built, wanted, name)
+
+    def test_every_suite_leads_to_its_program(self):
+        script = f"source {CHECKS}; for suite; do echo $(targets_of_test $suite); done"
+        for layer in LAYERS:
+            suites = re.findall(r"(?m)^(\S+)\.", self.listed(layer))
+            built = subprocess.check_output(["bash", "-c", script, "-", *suites], text=True)
+            for suite, targets in zip(suites, built.splitlines(), strict=True):
+                self.assertIn(f"{layer}_tests", targets, suite)
 
     def test_only_the_other_scripts_install_a_browser_and_npm(self):
         for words, count in ("test", 0), ("test Wal", 0), ("test play", 2), ("check tests", 2):

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Tests that the first `./dev sim`, which builds only a part of tallysim, gives the same runs."""
 
-import os
 import pathlib
 import re
 import shutil
@@ -9,8 +8,9 @@ import subprocess
 import tempfile
 import unittest
 
-TOP = pathlib.Path(__file__).resolve().parents[1]
-BUILD = pathlib.Path(os.environ["TALLY_BIN_DIR"]).resolve().parent
+import testing
+from testing import BUILD, TOP
+
 # In place of a build, the copy of ./dev notes the target, and takes the finished program.
 FAKE_BUILD = f"""build() {{
   echo "$2" >>built
@@ -63,6 +63,8 @@ class FirstRun(unittest.TestCase):
             self.assertEqual((self.home / "built").read_text().split()[-1], last_target)
 
     def test_the_small_program_has_only_one_object_of_its_own(self):
+        if not (BUILD / "build.ninja").exists():
+            testing.skip("only Ninja lists the commands of a target")
         small, whole = ({*re.findall(r" -o (\S+) -c ", subprocess.check_output(
             ["ninja", "-C", BUILD, "-t", "commands", target], text=True))}
             for target in ("tallysim_run", "tallysim"))
@@ -71,4 +73,4 @@ class FirstRun(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    testing.main()

@@ -33,7 +33,7 @@ class Packages(unittest.TestCase):
         (cls.root / "etc/group").touch()
         # Only root can add a user, so for all others the user exists already.
         (cls.root / "etc/passwd").write_text("tally:x:999:999:::\n" if os.geteuid() else "")
-        cls.packages = cls.call(sys.executable, "-B", TOP / "packaging/package.py", BUILD,
+        cls.packages = cls.call(sys.executable, "-B", TOP / "tools/packaging/package.py", BUILD,
                                 cls.home / "packages", "--compression", "none").split()
         cls.dpkg("--install", *cls.packages)
 

@@ -84,7 +84,7 @@ def dead_links(page):
         if not target.exists() or (anchor and anchor not in anchors(target)):
             yield f"dead link: {link}"
     # Some headers are installed under the path that an earlier release has offered.
-    installed = (TOP / "packaging/install_headers.cmake").read_text("utf-8")
+    installed = (TOP / "tools/packaging/install_headers.cmake").read_text("utf-8")
     old_paths = re.search(r"set\(old_paths (.*)\)", installed)[1].split()
     for path in SOURCE_PATH.findall(text):
         if not (TOP / path).exists() and path not in old_paths:

@@ -9,6 +9,8 @@
 #include <string>
 #include <string_view>
 
+#include "tests/surroundings.h"
+
 namespace tally {
 
 // Returns the bytes as lower-case hexadecimal digits, two for each byte, without spaces.
@@ -21,7 +23,7 @@ inline std::string hex_of(std::string_view bytes) {
 // Returns the bytes of the example `name` in docs/internals/formats.md, as hexadecimal digits
 // without spaces. Returns "" if there is no such example.
 inline std::string readme_example(std::string_view name) {
-  std::ifstream file(TALLY_SOURCE_DIR "/docs/internals/formats.md");
+  std::ifstream file(source_path("docs/internals/formats.md"));
   const std::string page((std::istreambuf_iterator<char>(file)), {});
   // The example is the code block after this marker.
   size_t at = page.find(fmt::format("<!-- example: {} -->", name));

@@ -11,13 +11,14 @@ comment with the reason to this line or to the line above:
     // allow(RULE): why this is correct
 """
 
-import argparse
+import collections
 import pathlib
 import re
-import sys
 import tempfile
 
-FOLDERS = ("core", "storage", "net", "sim", "lib", "tools", "bench", "tests")
+import testing
+
+FOLDERS = ("core", "storage", "net", "sim", "lib", "tools", "tests")
 # For each folder: the folders whose files it may include.
 LAYERS = {
     "core": {"core"},
@@ -26,7 +27,6 @@ LAYERS = {
     "net": {"core", "storage", "net"},
     "lib": {"core", "storage", "sim", "net", "lib"},
     "tools": {"core", "storage", "sim", "net", "lib", "tools"},
-    "bench": {"core", "storage", "sim", "net", "lib", "bench"},
     "tests": set(FOLDERS),
 }
 # The folders whose code runs in the simulator. This code must be deterministic: the same inputs
@@ -36,21 +36,53 @@ DETERMINISTIC = {"core", "storage", "sim", "net"}
 OPERATING_SYSTEM = "net/posix/"
 # This folder makes real processes deterministic, so it needs Linux and names its calls.
 TRACER = "sim/process/"
+# The simulator's command line starts runs, and takes no part in them. It shares a folder of lib/
+# with the other programs, which in turn includes only core/ and storage/.
+COMMAND_LINE = "sim/cli/"
+SHARED_COMMAND_LINE = "lib/cli/"
 # Only this part of the simulator runs the code of net/.
 SERVER_LEVEL = "sim/tally/server/"
 # The library that formats metrics takes floating-point numbers. They steer nothing.
 ONLY_REPORTS = ("net/server/metrics.cpp",)
 # In these folders, subfolders must not include each other, not even through others.
 WITHOUT_CIRCLES = ("core", "storage", "net", "sim", "lib")
-# The subfolders of sim/, from the lowest layer to the highest.
-SIM_LAYERS = ("page", "checker", "plan", "world", "workload", "raft", "foreign", "tally", "replay",
-              "programs/findings", "programs/models", "programs/config", "programs/search",
-              "programs/story", "programs/runners", "programs/machines", "programs/nodes",
-              "programs/clients", "programs")
-WITHOUT_PROCESSES = ("sim/programs/findings", "sim/programs/models")
-# The simulated world must work for any system, so it may not include these files.
-NOT_IN_THE_WORLD = ("core/node/", "core/raft/", "core/client/", "sim/checker/")
-NOT_FOR_PROGRAMS = ("core/raft/", "sim/raft/", "sim/tally/")
+# The folders of sim/, from the lowest layer to the highest. A folder that is not named belongs to
+# the layer of its parent.
+SIM_LAYERS = """
+    page checker checker/orders checker/counters checker/html checker/objects checker/transactions
+    checker/formats plan world/disk world workload workload/calls raft foreign tally tally/server
+    replay explain shrink report
+    process/elf process/image process/tracer process/base process/files process/sockets
+    process/kernel process/calls process process/debugger
+    programs/findings programs/models programs/config programs/search programs/story
+    programs/runners programs/machines programs/nodes programs/clients programs
+    cli/output cli/runner cli/flags cli/commands cli/sweep cli""".split()
+# Headers that other projects include keep their paths, but belong to the layer of their code.
+HOME_OF = {
+    "sim/checker/calls.h": "sim/checker/objects/",
+    "sim/checker/transactions.h": "sim/checker/transactions/",
+    "sim/checker/jepsen.h": "sim/checker/formats/",
+    "sim/checker/check_text.h": "sim/checker/formats/",
+    "sim/workload/model_workload.h": "sim/workload/calls/",
+}
+SUBJECTS = ("sim/tally/", "sim/foreign/", "sim/raft/", "sim/programs/", "sim/default_subject")
+# Walls beyond the order of the layers: who, what it may not include, and why.
+WALLS = [
+    (("sim/world/",), ("core/node/", "core/raft/", "core/client/", "sim/checker/"),
+     "sim/world/ has only its cluster.h and workload.h"),
+    (("sim/programs/",), ("core/raft/", "sim/raft/", "sim/tally/"),
+     "programs show neither a log nor members"),
+    (("sim/programs/findings/", "sim/programs/models/"), (TRACER,),
+     "models and findings know nothing of processes"),
+    (("sim/replay/", "sim/explain/", "sim/shrink/", "sim/report/", TRACER, COMMAND_LINE), SUBJECTS,
+     "this folder works for any Subject"),
+    (("sim/shrink/",), ("sim/page/", "cstdio"), "shrinking prints nothing"),
+    (("sim/cli/output/", "sim/cli/runner/", "sim/cli/commands/", "sim/cli/sweep/", "lib/simulator/",
+      "lib/testing/"), ("CLI/", "sim/cli/flags/"), "each unit with CLI11 takes seconds longer"),
+    ((SHARED_COMMAND_LINE,), ("sim/", "net/"), "the server and the simulator share this folder"),
+]
+# More files in one folder of sim/, lib/ or tools/ have more than one job.
+FOLDER_FILES_MAX = 45
 GENERATED_HEADERS = {"tally_commit.h"}
 LINE_COLUMNS_MAX = 100
 MUTANTS = "tests/checker/mutants.txt"
@@ -111,7 +143,9 @@ def blank_out(text):
 
 def layer_in_sim(path):
     """Returns the position of the file's folder in SIM_LAYERS, or -1."""
-    return next((i for i, name in enumerate(SIM_LAYERS) if path.startswith(f"sim/{name}/")), -1)
+    path = HOME_OF.get(path, path)
+    folders = [name for name in SIM_LAYERS if path.startswith(f"sim/{name}/")]
+    return SIM_LAYERS.index(max(folders, key=len)) if folders else -1
 
 
 class Source:
@@ -123,7 +157,7 @@ class Source:
         self.name = path.split("/")[-1]
         self.directory = path.rpartition("/")[0]
         self.is_deterministic = (self.folder in DETERMINISTIC
-                                 and not path.startswith((OPERATING_SYSTEM, TRACER)))
+                                 and not path.startswith((OPERATING_SYSTEM, TRACER, COMMAND_LINE)))
         self.lines = text.split("\n")
         self.code = blank_out(text)
         self.code_lines = self.code.split("\n")
@@ -161,6 +195,7 @@ class Checker:
             if source.is_deterministic:
                 self.check_determinism(source)
         self.check_circles()
+        self.check_folders()
         self.check_raft_is_plain()
         self.check_texts()
         self.check_mutants()
@@ -174,25 +209,24 @@ class Checker:
                 self.report(source.path, line, rule, remedy, source.lines)
             folder = name.split("/")[0]
             if quoted and name in GENERATED_HEADERS:
-                if source.folder not in ("lib", "tools", "bench", "tests"):
+                if not source.path.startswith(("lib/", "tools/", "tests/", COMMAND_LINE)):
                     report("include-direction", f"{name} is for tools and tests")
             elif quoted and (folder not in LAYERS or "/" not in name or ".." in name):
                 report("include-path", f'include it from the top of the tree: "folder/{name}"')
             elif quoted and folder == "net" and source.path.startswith(SERVER_LEVEL):
                 if name.startswith("net/posix/"):
                     report("include-direction", "the simulator has its own Platform")
+            elif source.path.startswith(COMMAND_LINE) and name.startswith(SHARED_COMMAND_LINE):
+                pass
             elif quoted and folder not in LAYERS[source.folder]:
                 allowed = ", ".join(sorted(LAYERS[source.folder]))
                 report("include-direction", f"{source.folder}/ may include only {allowed}")
             if source.folder == "net" and source.is_deterministic and name.startswith(
                     OPERATING_SYSTEM):
                 report("os-header", f"{name} reaches past the seam: go through Platform")
-            if source.directory == "sim/world" and name.startswith(NOT_IN_THE_WORLD):
-                report("include-direction", "sim/world/ has only its cluster.h and workload.h")
-            if source.path.startswith("sim/programs/") and name.startswith(NOT_FOR_PROGRAMS):
-                report("include-direction", "programs show neither a log nor members")
-            if source.directory in WITHOUT_PROCESSES and name.startswith(TRACER):
-                report("include-direction", "models and findings know nothing of processes")
+            for who, what, why in WALLS:
+                if source.path.startswith(who) and name.startswith(what):
+                    report("include-direction", why)
             if 0 <= layer_in_sim(source.path) < layer_in_sim(name):
                 report("include-direction", f"{name} is in a layer above {source.directory}/")
             if quoted or not source.is_deterministic:
@@ -225,6 +259,17 @@ class Checker:
             if source.directory in reaches.get(target, ()):
                 self.report(source.path, line, "include-circle",
                             f"{target}/ depends on {source.directory}/", source.lines)
+
+    def check_folders(self):
+        counts = collections.Counter(
+            path.parent.relative_to(self.top).as_posix() for folder in ("sim", "lib", "tools")
+            for path in (self.top / folder).rglob("*") if path.is_file() and path.suffix != ".pyc")
+        for folder, count in counts.items():
+            if count > FOLDER_FILES_MAX:
+                self.report(folder, 1, "folder-size",
+                            f"{count} files, at most {FOLDER_FILES_MAX}: split it by their jobs")
+            if folder.startswith("sim/") and layer_in_sim(f"{folder}/") < 0:
+                self.report(folder, 1, "no-layer", "give this folder its place in SIM_LAYERS")
 
     def check_raft_is_plain(self):
         """Checks that no file in core/raft/ includes protobuf, either directly or through
@@ -307,7 +352,7 @@ class Checker:
 
     def check_texts(self):
         """Checks the rules that apply to all text files, not only to C++."""
-        paths = [path for folder in FOLDERS + ("scenarios", "packaging", ".ci")
+        paths = [path for folder in FOLDERS + ("scenarios", ".ci")
                  for path in (self.top / folder).rglob("*") if path.is_file()]
         paths += [path for path in self.top.iterdir() if path.is_file() and path.name != ".git"]
         for path in sorted(paths):
@@ -381,7 +426,7 @@ BAD = [
     ("core/a.cpp", '#include "storage/log.h"', ["include-direction"]),
     ("storage/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("sim/a.cpp", '#include "net/posix/loop.h"', ["include-direction"]),
-    ("sim/workload/a.cpp", '#include "sim/replay/explain.h"', ["include-direction"]),
+    ("sim/workload/a.cpp", '#include "sim/explain/explain.h"', ["include-direction"]),
     ("sim/plan/a.cpp", '#include "sim/world/run.h"', ["include-direction"]),
     ("sim/world/a.cpp", '#include "sim/workload/counters.h"', ["include-direction"]),
     ("sim/world/a.cpp", '#include "core/node/node.h"', ["include-direction"]),
@@ -391,6 +436,18 @@ BAD = [
     ("sim/programs/models/a.cpp", '#include "sim/process/machine.h"', ["include-direction"]),
     ("sim/programs/models/a.cpp", '#include "sim/programs/config/a.h"', ["include-direction"]),
     ("sim/programs/nodes/a.cpp", '#include "sim/programs/a.h"', ["include-direction"]),
+    ("sim/checker/counters/a.cpp", '#include "sim/checker/jepsen.h"', ["include-direction"]),
+    ("sim/checker/orders/a.cpp", '#include "sim/checker/counters/a.h"', ["include-direction"]),
+    ("sim/process/files/a.cpp", '#include "sim/process/kernel/kernel.h"', ["include-direction"]),
+    ("sim/shrink/a.cpp", '#include "sim/report/a.h"', ["include-direction"]),
+    ("sim/replay/a.cpp", '#include "sim/tally/a.h"', ["include-direction"]),
+    ("sim/cli/output/a.cpp", '#include "sim/cli/runner/a.h"', ["include-direction"]),
+    ("sim/cli/sweep/a.cpp", '#include "sim/cli/flags/a.h"', ["include-direction"]),
+    ("sim/cli/a.cpp", '#include "lib/simulate.h"', ["include-direction"]),
+    ("sim/report/a.cpp", '#include "lib/cli/terminal.h"', ["include-direction"]),
+    ("lib/cli/a.cpp", '#include "sim/world/a.h"', ["include-direction"]),
+    ("sim/shrink/a.cpp", "#include <cstdio>", ["include-direction"]),
+    ("sim/new/a.cpp", "", ["no-layer"]),
     ("net/a.cpp", '#include "sim/world/world.h"', ["include-direction"]),
     ("core/a.cpp", '#include "tally_commit.h"', ["include-direction"]),
     ("tools/a.cpp", '#include "tests/fixture.h"', ["include-direction"]),
@@ -510,23 +567,26 @@ def self_test():
         fired = [finding[0] for finding in Checker(pathlib.Path(directory)).run()]
         if fired != ["core/b/x.cpp", "core/c/x.cpp", "core/x.cpp"]:
             failures.append(f"a circle of three folders: got {fired}")
+    with tempfile.TemporaryDirectory() as directory:
+        for name, count in ("lib", FOLDER_FILES_MAX), ("tools", FOLDER_FILES_MAX + 1):
+            pathlib.Path(directory, name).mkdir()
+            for number in range(count):
+                pathlib.Path(directory, name, f"{number}.txt").touch()
+        fired = [finding[:3] for finding in Checker(pathlib.Path(directory)).run()]
+        if fired != [("tools", 1, "folder-size")]:
+            failures.append(f"a full folder: got {fired}")
     return failures
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
-    parser.add_argument("--top", type=pathlib.Path, help="the tree to check (default: this one)",
-                        default=pathlib.Path(__file__).resolve().parent.parent)
-    arguments = parser.parse_args()
-
+def test_the_rules_report_only_the_bad_samples():
     failures = self_test()
-    for failure in failures:
-        print(f"self-test: {failure}")
-    findings = Checker(arguments.top).run()
-    for path, line, rule, remedy in findings:
-        print(f"{path}:{line}: {rule}: {remedy}")
-    return 1 if failures or findings else 0
+    assert not failures, "\n".join(failures)
+
+
+def test_the_source_tree_keeps_the_rules():
+    findings = Checker(testing.TOP).run()
+    assert not findings, "\n".join("{}:{}: {}: {}".format(*finding) for finding in findings)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    testing.main()

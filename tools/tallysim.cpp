@@ -1,5 +1,5 @@
 // tallysim: the simulator for Tally clusters that replicate counters. See lib/simulate.h.
-#include "lib/simulator/program.h"
+#include "sim/cli/program.h"
 #include "sim/programs/open_cluster.h"
 #include "sim/tally/server/server_level.h"
 

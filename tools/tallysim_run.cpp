@@ -9,10 +9,8 @@
 #include <optional>
 #include <string>
 
-#include "lib/cli/command_line.h"
-#include "lib/simulator/flags.h"
-#include "lib/simulator/output.h"
-#include "lib/simulator/test_command.h"
+#include "sim/cli/flags/run_only.h"
+#include "sim/cli/output/output.h"
 #include "sim/plan/levels.h"
 #include "sim/tally/tally_subject.h"
 #include "sim/workload/workload.h"
@@ -47,11 +45,7 @@ int run_or_hand_over(int argc) {
         hand_over();
       }};
   RunOptions options;
-  CLI::App app("", program_name());
-  add_run_command(*app.require_subcommand(1), choice, options);
-  if (const auto exit = parse_with_test_command(app, argc, arguments, choice)) return *exit;
-  if (const std::string error = take_run_argument(options); !error.empty())
-    return usage_error(error);
+  if (const auto exit = parse_run_command(argc, arguments, choice, options)) return *exit;
   if (needs_servers(choice, options)) hand_over();
   return run_command(choice, options);
 }

@@ -4,9 +4,12 @@
 // flag or subcommand, and suggest the most similar valid one. It also makes --help easier to read.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <optional>
 #include <string>
+
+namespace CLI {
+class App;
+}
 
 namespace tally::tools {
 

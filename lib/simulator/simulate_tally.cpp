@@ -6,10 +6,10 @@
 #include "lib/cli/command_line.h"
 #include "lib/cli/dump_paths.h"
 #include "lib/simulate.h"
-#include "lib/simulator/load.h"
-#include "lib/simulator/output.h"
-#include "lib/simulator/program.h"
-#include "lib/testing.h"
+#include "sim/cli/output/output.h"
+#include "sim/cli/program.h"
+#include "sim/cli/runner/load.h"
+#include "sim/default_subject.h"
 #include "sim/tally/tally_subject.h"
 #include "sim/workload/workload.h"
 
@@ -49,17 +49,6 @@ int simulate(int argc, char** argv, const StateMachine& machine,
                               {.subject = tally_subject(machine_requests(machine, workload)),
                                .dump = tools::dump_paths,
                                .has_check = false});
-}
-
-Simulation::Simulation() : subject_([] { return tally_subject(sim::built_in_requests()); }) {}
-
-// NOLINTNEXTLINE(performance-unnecessary-value-param): the signature is public
-Simulation::Simulation(const StateMachine& machine, sim::SimpleWorkload workload)
-    : subject_(
-          [requests = machine_requests(machine, workload)] { return tally_subject(requests); }) {
-  if (!workload.command || !workload.query) {
-    error_ = "the workload must set both of the functions 'command' and 'query'";
-  }
 }
 
 }  // namespace tally

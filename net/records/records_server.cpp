@@ -85,7 +85,9 @@ void RecordsServer::ask(uint64_t client, std::string query) {
   if (platform_.now() >= begins_until_) {
     return finish(client, response_to_write({client, Outcome::kNotApplied, Reason::kStopping}));
   }
-  queries_.push_back({.request_id = client, .operation = QueryRequest{.query = std::move(query)}});
+  ClientRequest& request = queries_.emplace_back();
+  request.request_id = client;
+  request.operation = QueryRequest{.query = std::move(query)};
 }
 
 // A write goes through a session, so that it is executed only once even if it is sent again.

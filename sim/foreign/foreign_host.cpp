@@ -9,7 +9,7 @@
 #include "core/draw.h"
 #include "core/text.h"
 #include "sim/plan/streams.h"
-#include "sim/workload/call_workload.h"
+#include "sim/workload/calls/call_workload.h"
 #include "sim/world/narrator.h"
 #include "sim/world/workload.h"
 

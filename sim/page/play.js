@@ -1,6 +1,6 @@
 // The debugger `tallysim play`: people change the run that the page shows, and the server repeats
 // it at once. Each changed run has a page of its own, so the "back" button of the browser undoes
-// the last change. lib/simulator/play.cpp describes the server.
+// the last change. sim/cli/commands/play.cpp describes the server.
 "use strict";
 
 const play = JSON.parse(byId("play").textContent);

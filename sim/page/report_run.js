@@ -1,6 +1,6 @@
 // Draws a run of the simulator: a row for each node and each client, with time from left to right.
 //
-// The page contains the run as JSON; sim/replay/report.cpp describes its fields. All times are in
+// The page contains the run as JSON; sim/report/report.cpp describes its fields. All times are in
 // microseconds of simulated time. Nodes and clients are called endpoints here. The nodes have the
 // first numbers, beginning with 0, and the clients have the numbers after them.
 //

@@ -105,9 +105,9 @@ struct Subject {
 
   // ---- How a failure is made small, and told. Null stands for the usual way.
 
-  void (*shrink_steps)(Shrinker&) = nullptr;       // see sim/replay/shrinker.h
+  void (*shrink_steps)(Shrinker&) = nullptr;       // see sim/shrink/shrinker.h
   Duration shrink_time = std::chrono::minutes(1);  // unless the user gives another
-  // See outline_of() in sim/replay/explain.h.
+  // See outline_of() in sim/explain/explain.h.
   Outline (*outline)(const RunResult&, const Story&, size_t line_count_max) = nullptr;
   DebuggerExit (*debug)(const DebuggedRun&) = nullptr;  // null: gdb can run the simulator itself
 

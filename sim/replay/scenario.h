@@ -40,11 +40,6 @@ std::string parse_scenario(std::string_view text, std::string_view name, Scenari
 std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint64_t seed,
                           const std::vector<std::string>& assignments, RunSpec& spec,
                           ScenarioPart* culprit = nullptr);
-// Tally's counters, or the system of set_system(), and the same function for them.
-Subject default_subject();
-std::string make_run_spec(const Scenario& scenario, uint64_t seed,
-                          const std::vector<std::string>& assignments, RunSpec& spec,
-                          ScenarioPart* culprit = nullptr);
 
 // Returns the "file:line:column: " prefix for an error message about `part`, a field of a scenario.
 // If the file omits that field, the prefix points to the enclosing block. It is empty if no

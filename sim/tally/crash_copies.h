@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "core/note.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 #include "storage/wal.h"
 
 namespace tally::sim {

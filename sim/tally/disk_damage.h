@@ -6,7 +6,7 @@
 #include <string>
 
 #include "sim/plan/scenario.pb.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 
 namespace tally::sim {
 

@@ -15,7 +15,7 @@
 
 #include "core/wire/message.h"
 #include "sim/tally/log_scan.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 
 namespace tally::sim {
 

@@ -10,7 +10,7 @@
 #include "core/counter/operations.h"
 #include "core/draw.h"
 #include "sim/checker/checker.h"
-#include "sim/checker/explain.h"
+#include "sim/checker/counters/explain.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/streams.h"
 #include "sim/world/narrator.h"

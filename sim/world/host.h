@@ -26,8 +26,8 @@
 
 #include "core/env.h"
 #include "sim/plan/scenario.pb.h"
+#include "sim/world/disk/sim_disk.h"
 #include "sim/world/event_queue.h"
-#include "sim/world/sim_disk.h"
 #include "sim/world/sim_network.h"
 
 namespace tally::sim {

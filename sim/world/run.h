@@ -17,12 +17,12 @@
 #include "sim/plan/scenario.pb.h"
 #include "sim/plan/subject.h"
 #include "sim/world/client_schedule.h"
+#include "sim/world/disk/sim_disk.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
 #include "sim/world/program_record.h"
 #include "sim/world/scene.h"
-#include "sim/world/sim_disk.h"
 #include "sim/world/work.h"
 
 namespace tally::sim {
@@ -30,7 +30,7 @@ namespace tally::sim {
 // Everything that determines a simulated run, and the options for recording it.
 struct RunSpec {
   Subject subject;
-  // If you add a field that affects the simulation, add it to lib/simulator/packing.cpp too.
+  // If you add a field that affects the simulation, add it to sim/cli/runner/packing.cpp too.
   // Otherwise, runs in child processes will not get it.
   uint64_t seed = 0;
   // The run's settings, such as the number of nodes.
@@ -104,7 +104,7 @@ struct TestRun {
   std::set<std::string> lacks;
 };
 
-// The verdict on a run, and what was recorded about it. lib/simulator/packing.cpp lists the fields
+// The verdict on a run, and what was recorded about it. sim/cli/runner/packing.cpp lists the fields
 // that a run in a child process sends back.
 struct RunResult {
   // How the run ended:

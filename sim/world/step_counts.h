@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "sim/plan/scenario.pb.h"
+#include "sim/plan/step.h"
 #include "sim/plan/subject.h"
-#include "sim/world/step.h"
 #include "sim/world/work.h"
 
 namespace tally::sim {

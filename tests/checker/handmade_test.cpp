@@ -13,6 +13,7 @@
 
 #include "sim/checker/checker.h"
 #include "tests/checker/oracle.h"
+#include "tests/surroundings.h"
 
 namespace tally::sim {
 namespace {
@@ -77,7 +78,7 @@ struct HandMade {
 
 // Reads all histories in tests/checker/handmade.txt.
 std::vector<HandMade> hand_made() {
-  std::ifstream in(TALLY_SOURCE_DIR "/tests/checker/handmade.txt");
+  std::ifstream in(source_path("tests/checker/handmade.txt"));
   std::vector<HandMade> entries;
   for (std::string line; std::getline(in, line);) {
     if (line.empty() || line[0] == '#') continue;

@@ -10,7 +10,7 @@
 #include <limits>
 
 #include "core/counter/operations.h"
-#include "sim/checker/history_reader.h"
+#include "sim/checker/formats/history_reader.h"
 
 namespace tally::sim {
 namespace {

@@ -1,6 +1,6 @@
 // Tests the HTML page that shows a verdict of the checker: which operations it draws and
 // highlights, which operations it leaves out, and how it escapes names.
-#include "sim/checker/html.h"
+#include "sim/checker/html/html.h"
 
 #include <gtest/gtest.h>
 

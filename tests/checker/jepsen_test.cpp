@@ -10,6 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "tests/surroundings.h"
+
 #define LLVMFuzzerTestOneInput fuzz_history
 #include "tests/fuzz/history.cpp"  // NOLINT(bugprone-suspicious-include)
 #undef LLVMFuzzerTestOneInput
@@ -47,7 +49,7 @@ std::string did(std::string_view f, std::string_view value) { return op(f, value
 std::string saw(std::string_view value) { return op("read", "nil", "ok", value); }
 
 std::string sample(const std::string& name) {
-  std::ifstream in(TALLY_SOURCE_DIR "/tests/fuzz/history/" + name, std::ios::binary);
+  std::ifstream in(source_path("tests/fuzz/history/") + name, std::ios::binary);
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 

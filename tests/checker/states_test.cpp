@@ -1,5 +1,5 @@
 // Tests the shortcuts that make the checker's search faster without changing its result.
-#include "sim/checker/states.h"
+#include "sim/checker/counters/states.h"
 
 #include <gtest/gtest.h>
 

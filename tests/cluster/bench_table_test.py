@@ -6,7 +6,7 @@ results of an overload make it fail.
 import pathlib
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from bench_loads import Figures  # noqa: E402
 from bench_overload import Crowd, Overload  # noqa: E402

@@ -6,7 +6,7 @@ import random
 import sys
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from compare_bench import median_interval  # noqa: E402
 import testing  # noqa: E402

@@ -25,7 +25,7 @@ import threading
 import time
 import urllib.request
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
 from bench_overload import connections
 from bench_systems import Tally
 from cluster import (SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlow, expect, expect_within,

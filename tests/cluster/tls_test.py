@@ -20,7 +20,7 @@ import tempfile
 import threading
 import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "bench"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
 from bench_systems import cpu_seconds
 from cluster import FAST, Cluster, expect, expect_within, free_ports, wait_for
 import testing

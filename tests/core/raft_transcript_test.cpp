@@ -31,6 +31,7 @@
 #include <vector>
 
 #include "tests/core/raft_harness.h"
+#include "tests/surroundings.h"
 
 namespace tally {
 namespace {
@@ -289,7 +290,7 @@ bool is_rewriting() {
 }
 
 std::filesystem::path transcript_folder() {
-  return std::filesystem::path(TALLY_SOURCE_DIR) / "tests" / "core" / "transcripts";
+  return std::filesystem::path(source_path("tests/core/transcripts"));
 }
 
 std::vector<std::string> transcript_names() {

@@ -6,7 +6,7 @@
 
 #include "core/check.h"
 #include "sim/checker/check_text.h"
-#include "sim/checker/history_reader.h"
+#include "sim/checker/formats/history_reader.h"
 #include "sim/checker/jepsen.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

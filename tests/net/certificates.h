@@ -9,6 +9,8 @@
 #include <string>
 #include <thread>
 
+#include "tests/surroundings.h"
+
 namespace tally {
 
 // Provides tests with directories that contain TLS certificates, as the option --tls expects them.
@@ -37,7 +39,7 @@ class Certificates {
     const auto arguments = kArguments.find(authority);
     const std::string home = root_directory_ + "/" + authority;
     if (arguments != kArguments.end() && !std::filesystem::exists(home)) {
-      const std::string command = "python3 -B " TALLY_SOURCE_DIR "/tools/dev/certs.py " + home +
+      const std::string command = "python3 -B '" + source_path("tools/dev/certs.py") + "' " + home +
                                   " " + arguments->second + " > /dev/null";
       EXPECT_EQ(std::system(command.c_str()), 0) << command;
       // Libraries differ on whether a certificate is valid in its last second.

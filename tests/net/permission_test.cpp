@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "net/redis/command_table.h"
+#include "tests/surroundings.h"
 
 namespace tally {
 namespace {
@@ -37,7 +38,7 @@ std::string row(Permission permission) {
 }
 
 TEST(Permission, TheTableInTheReadmeMatchesTheCode) {
-  std::ifstream file(TALLY_SOURCE_DIR "/docs/counter/security.md");
+  std::ifstream file(source_path("docs/counter/security.md"));
   const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
   for (const Permission permission :
        {Permission::kNone, Permission::kRead, Permission::kCount, Permission::kAdminister}) {

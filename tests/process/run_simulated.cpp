@@ -13,10 +13,10 @@
 #include <filesystem>
 
 #include "sim/plan/params.h"
+#include "sim/process/base/machine_observer.h"
 #include "sim/process/calls/calls.h"
 #include "sim/process/machine.h"
-#include "sim/process/base/machine_observer.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 #include "sim/world/sim_network.h"
 #include "sim/world/sim_tcp.h"
 

@@ -126,7 +126,7 @@ class OutputTest(ToyTest):
             self.assertEqual(failed.count("has not ended after"), count)
 
     def test_each_excuse_has_plain_words(self):
-        words = (TOP / "sim/replay/plain_words.cpp").read_text()
+        words = (TOP / "sim/explain/plain_words.cpp").read_text()
         for name in re.findall(r'= ("\w+")', (TOP / "sim/world/excuses.h").read_text()):
             self.assertIn(name, words)
 

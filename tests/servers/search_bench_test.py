@@ -12,7 +12,7 @@ import unittest
 
 from simulated import BIN, TOP, ClusterTest, testing
 
-sys.path.append(str(TOP / "bench/search"))
+sys.path.append(str(TOP / "tools/bench/search"))
 hunts, real_bugs, sync_mutants = map(importlib.import_module,
                                      ("hunts", "real_bugs", "sync_mutants"))
 LIBRARY = BIN.parent / "bench/mutate_sync.so"
@@ -26,7 +26,7 @@ def failure(fingerprint, faults=("CRASH",), strategies=("plain",)):
 @unittest.skipIf(os.getenv("TALLY_SANITIZE"), "a build with sanitizers has no library to preload")
 class SearchBenchTest(ClusterTest):
     def bench(self, *arguments, code=0):
-        done = subprocess.run([sys.executable, "-B", TOP / "bench/search/search_bench.py",
+        done = subprocess.run([sys.executable, "-B", TOP / "tools/bench/search/search_bench.py",
                                BIN / "tallysim", LIBRARY, "work", "--round", "1", *arguments],
                               cwd=self.folder, capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)

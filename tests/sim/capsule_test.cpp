@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include "sim/default_subject.h"
 #include "sim/plan/declared.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"

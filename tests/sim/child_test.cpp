@@ -5,9 +5,10 @@
 
 #include <csignal>
 
-#include "lib/simulator/child_runner.h"
-#include "lib/simulator/packing.h"
-#include "sim/replay/explain.h"
+#include "sim/cli/runner/child_runner.h"
+#include "sim/cli/runner/packing.h"
+#include "sim/default_subject.h"
+#include "sim/explain/explain.h"
 
 namespace tally::tools {
 namespace {

@@ -7,7 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "lib/simulator/watchdog.h"
+#include "sim/cli/runner/watchdog.h"
+#include "sim/default_subject.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 

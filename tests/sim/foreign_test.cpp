@@ -6,12 +6,13 @@
 #include <set>
 
 #include "core/counter/operations.h"
+#include "sim/default_subject.h"
+#include "sim/explain/explain.h"
 #include "sim/foreign/foreign_host.h"
 #include "sim/plan/plan.h"
 #include "sim/plan/scenario_texts.h"
-#include "sim/replay/explain.h"
-#include "sim/replay/report.h"
 #include "sim/replay/scenario.h"
+#include "sim/report/report.h"
 #include "tests/sim/trace_lines.h"
 
 namespace tally::sim {

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "sim/default_subject.h"
 #include "sim/plan/params.h"
 #include "sim/replay/scenario.h"
 #include "sim/tally/tally_oracles.h"

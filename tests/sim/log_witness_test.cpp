@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "sim/default_subject.h"
 #include "sim/plan/params.h"
 #include "sim/replay/scenario.h"
 #include "sim/tally/tally_oracles.h"

@@ -14,9 +14,11 @@
 #include <set>
 #include <utility>
 
+#include "sim/default_subject.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "tests/effort.h"
+#include "tests/surroundings.h"
 
 namespace tally::sim {
 namespace {
@@ -29,7 +31,7 @@ using RunVerdict = RunResult::Verdict;
 
 std::vector<std::string> scenario_names() {
   std::vector<std::string> names;
-  for (const auto& entry : fs::directory_iterator(fs::path(TALLY_SOURCE_DIR) / "scenarios")) {
+  for (const auto& entry : fs::directory_iterator(fs::path(source_path("scenarios")))) {
     if (entry.path().extension() == ".txtpb") names.push_back(entry.path().stem().string());
   }
   std::sort(names.begin(), names.end());
@@ -37,7 +39,7 @@ std::vector<std::string> scenario_names() {
 }
 
 Scenario load(const std::string& name) {
-  const fs::path path = fs::path(TALLY_SOURCE_DIR) / "scenarios" / (name + ".txtpb");
+  const fs::path path = fs::path(source_path("scenarios")) / (name + ".txtpb");
   std::ifstream file(path, std::ios::binary);
   const std::string text(std::istreambuf_iterator<char>(file), {});
   Scenario scenario;
@@ -127,7 +129,7 @@ TEST(Scenarios, EachCatchesABugOrShowsAUniqueNoteOrAViolation) {
     const Scenario scenario = load(name);
     EXPECT_TRUE(scenario.has_group()) << name;
     for (const std::string& bug : scenario.catches()) {
-      EXPECT_TRUE(fs::exists(fs::path(TALLY_SOURCE_DIR) / "tests" / "bugs" / (bug + ".patch")))
+      EXPECT_TRUE(fs::exists(fs::path(source_path("tests/bugs")) / (bug + ".patch")))
           << name << " catches " << bug;
     }
     bool has_unique_note = false;
@@ -537,7 +539,7 @@ TEST(ScenarioText, AnExpectationCanNameAnyRuleOfAnyOracle) {
   }
   EXPECT_EQ(names.size(), static_cast<size_t>(Oracle::kExpectation)) << "one has no description";
   int clauses = 0;
-  for (const auto& entry : std::filesystem::recursive_directory_iterator(TALLY_SOURCE_DIR "/sim")) {
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(source_path("sim"))) {
     if (!entry.is_regular_file()) continue;
     const std::string source = source_of(entry.path());
     // The simulator reports a broken rule by calling violate(check, rule, message). So we can find

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/default_subject.h"
 #include "sim/plan/params.h"
 #include "sim/raft/service_oracle.h"
 #include "sim/replay/scenario.h"

@@ -1,7 +1,7 @@
 // Tests shrinking, which turns a failing run into a short scenario that fails in the same way. It
 // must remove everything unnecessary, round the times, and report correctly whether the result is
 // minimal.
-#include "sim/replay/shrink.h"
+#include "sim/shrink/shrink.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -10,11 +10,12 @@
 #include <algorithm>
 #include <numeric>
 
+#include "sim/default_subject.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "sim/replay/shrink_list.h"
-#include "sim/replay/shrink_times.h"
-#include "sim/replay/shrinker.h"
+#include "sim/shrink/shrink_list.h"
+#include "sim/shrink/shrink_times.h"
+#include "sim/shrink/shrinker.h"
 
 namespace tally::sim {
 namespace {

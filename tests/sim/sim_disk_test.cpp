@@ -1,7 +1,7 @@
 // Tests SimDisk, the simulated disk: when written data becomes durable, and what a crash does to
 // data that is not durable yet.
 
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 
 #include <gtest/gtest.h>
 

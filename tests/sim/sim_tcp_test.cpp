@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/default_subject.h"
 #include "sim/foreign/system.h"
 #include "sim/plan/params.h"
 #include "sim/replay/scenario.h"

@@ -7,6 +7,7 @@
 #include <map>
 #include <string>
 
+#include "sim/default_subject.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/step_counts.h"

@@ -11,10 +11,11 @@
 
 #include "core/check.h"
 #include "sim/checker/checker.h"
+#include "sim/default_subject.h"
+#include "sim/explain/explain.h"
 #include "sim/raft/sim_clients.h"
-#include "sim/replay/explain.h"
-#include "sim/replay/report.h"
 #include "sim/replay/scenario.h"
+#include "sim/report/report.h"
 #include "sim/workload/counters.h"
 #include "tests/sim/trace_lines.h"
 

@@ -9,6 +9,7 @@
 #include <sstream>
 #include <utility>
 
+#include "sim/default_subject.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/scenario.h"
 

@@ -14,6 +14,7 @@
 #include <map>
 #include <set>
 
+#include "sim/default_subject.h"
 #include "sim/plan/draw_plan.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"

@@ -20,6 +20,7 @@
 #include "storage/migration/old_directory.h"
 #include "storage/wal.h"
 #include "tests/storage/disk_world.h"
+#include "tests/surroundings.h"
 
 namespace tally::sim {
 namespace {
@@ -41,7 +42,7 @@ std::string output_of(const std::string& command) {
 }
 
 Files recorded_files(int node) {
-  const std::string tar = "tar -f '" TALLY_SOURCE_DIR "/tests/releases/a6ac1cb/data.tar.xz' ";
+  const std::string tar = "tar -f '" + source_path("tests/releases/a6ac1cb/data.tar.xz") + "' ";
   const std::string folder = "data" + std::to_string(node) + "/";
   const std::string list = output_of(tar + "-t " + folder);
   Files files;

@@ -12,6 +12,7 @@
 
 #include "core/draw.h"
 #include "tests/effort.h"
+#include "tests/surroundings.h"
 
 namespace tally {
 namespace {
@@ -20,7 +21,7 @@ namespace {
 std::vector<std::string> corpus() {
   std::vector<std::filesystem::path> paths;
   for (const auto& entry :
-       std::filesystem::directory_iterator(TALLY_SOURCE_DIR "/tests/fuzz/recovery")) {
+       std::filesystem::directory_iterator(source_path("tests/fuzz/recovery"))) {
     paths.push_back(entry.path());
   }
   std::sort(paths.begin(), paths.end());

@@ -15,6 +15,7 @@
 
 #include "tests/effort.h"
 #include "tests/storage/disk_world.h"
+#include "tests/surroundings.h"
 
 namespace tally {
 namespace {
@@ -1632,8 +1633,8 @@ TEST(WalRefusal, MalformedFileNamesAreNotSegments) {
 // docs/internals/storage.md shows example files as hex dumps, each in a labelled code block. This
 // function finds the block with the label `block`, and returns its bytes.
 std::string readme_example(const std::string& block) {
-  std::ifstream readme("docs/internals/storage.md");
-  EXPECT_TRUE(readme.is_open()) << "tests run at the top of the tree";
+  std::ifstream readme(source_path("docs/internals/storage.md"));
+  EXPECT_TRUE(readme.is_open());
   std::string line;
   while (std::getline(readme, line) && line != "```" + block) {
   }

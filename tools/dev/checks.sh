@@ -28,18 +28,22 @@ timed() {  # NAME ADVICE COMMAND...
 
 # ---- ./dev test ---------------------------------------------------------------------------------
 
-# What `./dev test` runs. All other scripts, and so all new ones, are in the step `tests`.
-quick_tests=(
-  tally_tests sim_tests server_scenarios.test_each_passes
-  real_cluster.test_counters_survive_a_leader_crash_and_restarts
-  releases.test_backups_are_restored_whole
-  servers.test_a_lost_write_of_redis_is_found_shrunk_and_explained
-)
+# `./dev test` runs the tests of the first layers. Those of the others, and all scripts, are in the
+# step `tests`.
+quick_layers=(core storage checker sim)
+other_layers=(net server programs)
 # So are these C++ tests, which fuzz, or simulate thousands of clusters.
 long_tests=(RecoveryFuzz.Mutations EveryDiskCall)
-# With sanitizers, only these are quick enough for every change. The scripts send bad data to real
-# nodes. The step `seeds` runs most of the code that sim_tests would.
-asan_tests=(tally_tests strangers tls)
+# With sanitizers, only these are quick enough for every change. The two whole scripts send bad data
+# to real nodes, and the functions simulate cluster files, commands and compose projects. The step
+# `seeds` runs most of the code that the tests of the other layers would.
+asan_tests=(
+  core storage net EveryDiskCall strangers tls
+  commands.test_a_capsule_needs_no_flag_in_another_folder
+  own_tests.test_loopback_traffic_is_late own_tests.test_the_real_files_stay_and_results_are_hidden
+  compose.test_a_model_checks_the_service_that_has_its_port
+  compose.test_what_a_kill_and_a_power_loss_leave releases.test_a_test_node_keeps_its_failure
+)
 
 run_tests() {  # PRESET [NAME...] [--without NAME...]
   python3 -B tools/dev/run_tests.py "build/$1" "$jobs" "${@:2}"
@@ -48,6 +52,7 @@ run_tests() {  # PRESET [NAME...] [--without NAME...]
 need_suite() {
   need "run all test scripts" "${packages_scripts[@]}" "${packages_browser[@]}"
   need_node_clients
+  if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
   need_servers "compare with other servers, and simulate them" "${packages_servers[@]}"
 }
 
@@ -56,23 +61,72 @@ run_suite() {  # like run_tests, for any scripts
   run_tests "$@"
 }
 
+# Prints the source files of the tests that NAME may select.
+files_of_test() {  # NAME
+  local stem=${1%%.*}
+  case $1 in
+    *.py) find tests/ -name "${1##*/}" ;;
+    # The name of a C++ test is Suite.Test, or with parameters Instance/Suite.Test/Parameter.
+    [[:upper:]]*) grep -rlE --include='*.cpp' "^\w*TEST\w*\((${stem//[^[:alnum:]_]/|})," tests ;;
+    test_*) grep -rlF --include='*_test.py' "def $1(" tests ;;
+    *) find tests/ -name "${stem}_test.py" ;;
+  esac || true
+}
+
+# Prints the targets that the tests in FILE need.
+targets_of_file() {  # FILE
+  case ${1#tests/} in
+    *.cpp) echo "$(basename "${1%/*}")_tests" ;;
+    build_test.py | messages_test.py | mutants_test.py | structure_test.py | subproject_test.py | \
+      testing_test.py | variants_test.py) ;;
+    cli_test.py) echo tallysim{,_disturbed,_unrelated} tallyd tallyctl tallyproxy ;;
+    dev_test.py) echo all ;;
+    first_run_test.py) echo tallysim tallysim_run ;;
+    tutorial_test.py) echo tallysim tallysim_tutorial ;;
+    cluster/*) echo tallysim tallyd tallyctl tallyproxy power_loss odd_system slow_disk ;;
+    process/*) echo run_simulated static_probe ;;
+    servers/search_bench_test.py) echo tallysim tallyd mutate_sync ;;
+    servers/servers_test.py) echo tallysim tallyd tallyctl ;;
+    checker/* | servers/* | archive* | excuses* | play* | report* | server_* | *_page_test.py)
+      echo tallysim
+      ;;
+    *) echo tallysim tallyd tallyctl tallyproxy tally_shared ;;
+  esac
+}
+
+# Prints the targets that `./dev test NAME` builds.
+targets_of_test() {  # NAME
+  local file
+  if [[ " ${quick_layers[*]} ${other_layers[*]} " == *" ${1%_tests} "* ]]; then
+    echo "${1%_tests}_tests"
+  elif [[ $1 == unit ]]; then
+    echo "${quick_layers[@]/%/_tests}"
+  elif [[ $1 == --all || $1 == scripts ]]; then
+    echo all
+  else
+    for file in $(files_of_test "$1"); do targets_of_file "$file"; done
+  fi
+}
+
 verb_test() {
+  local targets
   [[ $# -le 1 && ${1-quick} =~ ^(--all$|[^-]) ]] || fail 2 "test takes one name, or --all"
   need "build and test" "${packages_build[@]}" "${packages_test[@]}"
-  # The names of C++ tests begin with a capital.
-  if [[ $# == 0 || $1 == [[:upper:]]* || " ${quick_tests[*]} " == *" $1 "* ]]; then
-    need_servers "simulate an unchanged server" redis-server
-    timed build '' build release tally_tests sim_tests tallysim tallyd tallyctl
-    if (($# == 0)); then
+  mapfile -t targets < <(targets_of_test "${1:-unit}" | tr ' ' '\n' | sort -u)
+  timed build '' build release test_list "${targets[@]}"
+  case " ${targets[*]} " in
+    *" programs_tests "*) need_servers "simulate an unchanged server" redis-server ;;
+    *"_tests " | "  ") ;;
+    *) need_suite ;;
+  esac
+  case ${1:-} in
+    '')
       step "running the quick tests; \`./dev check\` runs all others"
-      set -- "${quick_tests[@]}" --without "${long_tests[@]}"
-    fi
-    run_tests release "$@"
-    return
-  fi
-  timed build '' build release
-  [[ $1 != --all ]] || shift
-  run_suite release "$@"
+      run_tests release unit --without "${long_tests[@]}"
+      ;;
+    --all) run_tests release ;;
+    *) run_tests release "$1" ;;
+  esac
 }
 
 # ---- ./dev check --------------------------------------------------------------------------------
@@ -133,13 +187,13 @@ lint_workflow() {
 }
 
 check_tests() {
-  if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
+  need "link quickly" "${packages_linker[@]}"
   build release
-  run_suite release scripts "${long_tests[@]}"
+  run_suite release scripts "${other_layers[@]}" "${long_tests[@]}"
 }
 
 check_asan() {
-  build asan tally_tests tallyd tallyctl tallyproxy tallysim
+  build asan {core,storage,sim,net}_tests tallyd tallyctl tallyproxy tallysim
   run_suite asan "${asan_tests[@]}"
 }
 
@@ -185,7 +239,7 @@ check_update() {
   if [[ -n ${TALLY_OLD_BIN_DIR:-} ]]; then
     programs=("$TALLY_OLD_BIN_DIR")
   else
-    for commit in 1d7198a1 75526544 79de9c4f b0e2216e a741d6eb; do
+    for commit in 1d7198a1 75526544 79de9c4f b0e2216e a741d6eb 2630a5d6; do
       build_commit "$commit" "release-$commit" tallyd tallyctl
       programs+=("build/release-$commit/tree/build/release/bin")
     done
@@ -225,7 +279,7 @@ check_archive() {
   need "try the archive" debootstrap python3 patchelf
   need_servers "make an image" redis-server
   build release tallysim
-  archive=$(python3 -B packaging/archive.py build/release build/package)
+  archive=$(python3 -B tools/packaging/archive.py build/release build/package)
   step "$archive in a root without a C library"
   as_root python3 -B tests/servers/empty_root.py "$archive"
   digest=$(build/release/bin/tallysim sweep --seeds 1..20 --jobs "$jobs" --json |
@@ -283,14 +337,14 @@ check_tsan() {
 }
 
 check_oracle() {
-  build release sim_tests
-  TALLY_CHECKER_HISTORIES=1000000 build/release/bin/sim_tests --gtest_filter='CheckerOracle.*' \
-    </dev/null
+  build release checker_tests
+  TALLY_CHECKER_HISTORIES=1000000 build/release/bin/checker_tests \
+    --gtest_filter='CheckerOracle.*' </dev/null
 }
 
 check_small_worlds() {
-  build release tally_tests
-  TALLY_SMALL_WORLDS_DEPTH=1 build/release/bin/tally_tests --gtest_filter='*SmallWorlds.*'
+  build release storage_tests
+  TALLY_SMALL_WORLDS_DEPTH=1 build/release/bin/storage_tests --gtest_filter='*SmallWorlds.*'
 }
 
 check_mutants() { verb_mutants --jobs "$jobs"; }

@@ -9,7 +9,7 @@ option(TALLY_UNITS "Compile the files of a folder together, and precompile heade
 set(TALLY_APART "" CACHE STRING "Files to take out of their units, because they change often")
 
 # Larger units would save little, and an edit would take longer.
-set(unit_file_count_max 12)
+set(unit_file_count_max 20)
 
 # Sets OUT to the beginnings of the declarations in the unnamed namespaces of FILE. Each ends with
 # the declared name. This relies on the format of `./dev fmt`.
@@ -40,41 +40,52 @@ function(tally_names_collide out ours theirs)
   endforeach()
 endfunction()
 
-# Sets OUT to the files to compile instead of the given ones. Each file joins the first unit of its
-# folder that has room, and none of its private names. The names of the units begin with PREFIX.
-function(tally_make_units out prefix)
-  set(sources "")
-  set(units "")
-  foreach(file IN LISTS ARGN)
-    if(NOT TALLY_UNITS)
-      list(APPEND sources ${PROJECT_SOURCE_DIR}/${file})
-      continue()
-    endif()
-    tally_private_declarations(declarations ${file})
-    cmake_path(GET file PARENT_PATH folder)
-    # Its subfolders are too small for units of their own.
-    string(REGEX REPLACE "^(sim/tally/server)/.*" "\\1" folder ${folder})
-    foreach(number RANGE 1 ${ARGC})
-      set(unit ${folder}/${prefix}_${number})
-      list(LENGTH files_${unit} count)
-      tally_names_collide(collide "${declarations}" "${declarations_${unit}}")
-      if(count LESS unit_file_count_max AND NOT collide)
+# A group G has the variables files_G and declarations_G. This macro adds GROUP to the first of the
+# groups STEM_1, STEM_2, ... that has room and none of its private names, and lists that in ALL.
+macro(tally_join_group group stem all)
+  foreach(number RANGE 1 1000)
+    set(joined ${stem}_${number})
+    set(together ${files_${joined}} ${files_${group}})
+    list(LENGTH together count)
+    if(count LESS_EQUAL unit_file_count_max)
+      tally_names_collide(collide "${declarations_${group}}" "${declarations_${joined}}")
+      if(NOT collide)
         break()
       endif()
-    endforeach()
-    list(APPEND files_${unit} ${file})
-    list(APPEND declarations_${unit} ${declarations})
-    # A file that is taken out keeps its place, so that no other unit changes.
-    if(file IN_LIST TALLY_APART OR file IN_LIST lone_files)
-      list(APPEND sources ${PROJECT_SOURCE_DIR}/${file})
-    else()
-      list(APPEND units ${unit})
-      string(APPEND text_${unit} "#include \"${file}\"\n")
     endif()
   endforeach()
-  list(REMOVE_DUPLICATES units)
+  set(files_${joined} ${together})
+  list(APPEND declarations_${joined} ${declarations_${group}})
+  list(APPEND ${all} ${joined})
+  list(REMOVE_DUPLICATES ${all})
+endmacro()
+
+# Sets OUT to the files to compile instead of the given ones. The files of each folder form groups.
+# Even an empty unit costs seconds, so small groups share a unit. The names begin with PREFIX.
+function(tally_make_units out prefix)
+  set(sources "")
+  set(groups "")
+  set(units "")
+  foreach(file IN LISTS ARGN)
+    if(NOT TALLY_UNITS OR file IN_LIST lone_files OR file IN_LIST TALLY_APART)
+      list(APPEND sources ${PROJECT_SOURCE_DIR}/${file})
+    endif()
+    # A file of TALLY_APART keeps its place, so that no other unit changes.
+    if(TALLY_UNITS AND NOT file IN_LIST lone_files)
+      set(files_one ${file})
+      tally_private_declarations(declarations_one ${file})
+      cmake_path(GET file PARENT_PATH folder)
+      tally_join_group(one ${folder}/group groups)
+    endif()
+  endforeach()
+  foreach(group IN LISTS groups)
+    tally_join_group(${group} ${prefix} units)
+  endforeach()
   foreach(unit IN LISTS units)
-    file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/units/${unit}.cpp CONTENT "${text_${unit}}")
+    list(REMOVE_ITEM files_${unit} ${TALLY_APART})
+    list(TRANSFORM files_${unit} REPLACE ".+" "#include \"\\0\"\n")
+    list(JOIN files_${unit} "" text)
+    file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/units/${unit}.cpp CONTENT "${text}")
     list(APPEND sources ${PROJECT_BINARY_DIR}/units/${unit}.cpp)
   endforeach()
   set(${out} ${sources} PARENT_SCOPE)
@@ -109,10 +120,9 @@ endfunction()
 
 # tally_sources(TARGET [HEADERS NAME] SOURCES PATH... [EXCEPT PATH...]) adds source files to TARGET.
 # Each PATH starts at the top of the tree, and is a file, or a folder with all that is below it.
-# NAME is that of a tally_precompile(). With PART first or PART later, it adds only the files that
-# `later_paths` does not name, or only those that it names.
+# NAME is that of a tally_precompile().
 function(tally_sources target)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "HEADERS;PART" "SOURCES;EXCEPT")
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" HEADERS "SOURCES;EXCEPT")
   set(files "")
   foreach(path IN LISTS arg_SOURCES)
     if(NOT path MATCHES "\\.cpp$")
@@ -124,12 +134,6 @@ function(tally_sources target)
   foreach(path IN LISTS arg_EXCEPT)
     list(FILTER files EXCLUDE REGEX "^${path}(/|$)")
   endforeach()
-  list(JOIN later_paths "|" pattern)
-  if(arg_PART STREQUAL "first")
-    list(FILTER files EXCLUDE REGEX "^(${pattern})")
-  elseif(arg_PART STREQUAL "later")
-    list(FILTER files INCLUDE REGEX "^(${pattern})")
-  endif()
 
   list(JOIN cold_paths "|" pattern)
   set(cold ${files})

@@ -17,7 +17,7 @@
 #include <deque>
 
 #include "sim/process/files/inode.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 
 namespace tally::sim::os {
 

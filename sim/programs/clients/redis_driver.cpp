@@ -6,7 +6,7 @@
 
 #include "core/user_text.h"
 #include "sim/programs/clients/driver.h"
-#include "sim/workload/resp_reply.h"
+#include "sim/workload/calls/resp_reply.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim {

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "sim/replay/program_log.h"
+#include "sim/explain/program_log.h"
 
 namespace tally::sim {
 namespace {

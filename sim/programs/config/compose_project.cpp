@@ -9,9 +9,9 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/explain/program_log.h"
 #include "sim/process/real_command.h"
 #include "sim/programs/config/real_files.h"
-#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 namespace {

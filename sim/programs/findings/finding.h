@@ -10,7 +10,7 @@
 
 #include "sim/page/cycle.h"
 #include "sim/plan/oracle_list.h"
-#include "sim/workload/call_history.h"
+#include "sim/workload/calls/call_history.h"
 #include "sim/world/scene.h"
 
 namespace tally::sim {

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <cctype>
 
+#include "sim/explain/program_log.h"
 #include "sim/plan/failure_id.h"
-#include "sim/replay/program_log.h"
 #include "sim/world/oracles.h"
 
 namespace tally::sim {

@@ -6,10 +6,10 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/explain/program_log.h"
+#include "sim/explain/properties.h"
 #include "sim/programs/models/own_rules.h"
 #include "sim/programs/models/program_data.h"
-#include "sim/replay/program_log.h"
-#include "sim/replay/properties.h"
 #include "sim/world/fault_runner.h"
 
 namespace tally::sim {

@@ -8,8 +8,8 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/explain/program_log.h"
 #include "sim/plan/failure_id.h"
-#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 namespace {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/explain/program_log.h"
 #include "sim/programs/models/words.h"
-#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 namespace {

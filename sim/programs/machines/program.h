@@ -7,12 +7,12 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/explain/program_log.h"
 #include "sim/process/machine.h"
 #include "sim/programs/machines/endings.h"
 #include "sim/programs/machines/log_files.h"
 #include "sim/programs/machines/programs.h"
 #include "sim/programs/machines/recorder.h"
-#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 

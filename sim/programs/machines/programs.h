@@ -6,9 +6,9 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/explain/properties.h"
 #include "sim/programs/config/cluster_file.h"
 #include "sim/programs/findings/findings.h"
-#include "sim/replay/properties.h"
 #include "sim/world/host.h"
 #include "sim/world/narrator.h"
 

@@ -7,7 +7,7 @@
 
 #include "core/draw.h"
 #include "sim/programs/models/order.h"
-#include "sim/workload/call_workload.h"
+#include "sim/workload/calls/call_workload.h"
 #include "sim/workload/model_workload.h"
 
 namespace tally::sim {

@@ -17,7 +17,7 @@
 #include "sim/programs/models/final_requests.h"
 #include "sim/programs/models/request_templates.h"
 #include "sim/programs/models/words.h"
-#include "sim/workload/resp_reply.h"
+#include "sim/workload/calls/resp_reply.h"
 #include "sim/world/work.h"
 
 namespace tally::sim {

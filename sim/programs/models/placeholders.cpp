@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "sim/replay/program_log.h"
+#include "sim/explain/program_log.h"
 
 namespace tally::sim {
 namespace {

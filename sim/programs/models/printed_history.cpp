@@ -5,7 +5,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/checker/check_text.h"
-#include "sim/checker/history_reader.h"
+#include "sim/checker/formats/history_reader.h"
 #include "sim/programs/models/isolation.h"
 #include "sim/programs/models/order.h"
 

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/checker/edn.h"
+#include "sim/checker/formats/edn.h"
 
 namespace tally::sim {
 

@@ -10,7 +10,7 @@
 
 #include "sim/programs/models/model.h"
 #include "sim/programs/models/request_templates.h"
-#include "sim/workload/call_history.h"
+#include "sim/workload/calls/call_history.h"
 
 namespace tally::sim {
 

@@ -1,6 +1,7 @@
 #include "sim/programs/nodes/node_steps.h"
 
 #include "core/text.h"
+#include "sim/explain/program_log.h"
 #include "sim/programs/story/log_steps.h"
 
 namespace tally::sim {

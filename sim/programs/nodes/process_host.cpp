@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "core/text.h"
+#include "sim/explain/story_text.h"
 #include "sim/plan/risks.h"
 #include "sim/programs/search/delay_plans.h"
-#include "sim/replay/story_text.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim {

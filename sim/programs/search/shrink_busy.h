@@ -1,7 +1,7 @@
 // Shrinks a busy computer.
 #pragma once
 
-#include "sim/replay/shrinker.h"
+#include "sim/shrink/shrinker.h"
 
 namespace tally::sim {
 

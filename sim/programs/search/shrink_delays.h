@@ -1,7 +1,7 @@
 // Shrinks DELAY_THREADS to the single delays that a failure needs.
 #pragma once
 
-#include "sim/replay/shrinker.h"
+#include "sim/shrink/shrinker.h"
 
 namespace tally::sim {
 

@@ -11,8 +11,8 @@
 #include "sim/programs/search/shrink_delays.h"
 #include "sim/programs/search/shrink_risks.h"
 #include "sim/programs/search/shrink_suspects.h"
-#include "sim/replay/shrink_cuts.h"
-#include "sim/replay/shrink_times.h"
+#include "sim/shrink/shrink_cuts.h"
+#include "sim/shrink/shrink_times.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {

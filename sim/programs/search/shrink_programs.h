@@ -3,7 +3,7 @@
 // all later runs cheaper. Changes that need a new boot come last.
 #pragma once
 
-#include "sim/replay/shrinker.h"
+#include "sim/shrink/shrinker.h"
 
 namespace tally::sim {
 

@@ -1,7 +1,7 @@
 // Shrinks the faults that wait for risks (sim/plan/risks.h).
 #pragma once
 
-#include "sim/replay/shrinker.h"
+#include "sim/shrink/shrinker.h"
 
 namespace tally::sim {
 

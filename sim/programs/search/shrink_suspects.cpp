@@ -5,9 +5,9 @@
 #include <set>
 #include <string>
 
+#include "sim/explain/explain.h"
 #include "sim/plan/plan.h"
-#include "sim/replay/explain.h"
-#include "sim/replay/shrink_cuts.h"
+#include "sim/shrink/shrink_cuts.h"
 #include "sim/workload/model_workload.h"
 #include "sim/world/stages.h"
 

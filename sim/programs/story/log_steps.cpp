@@ -1,8 +1,8 @@
 #include "sim/programs/story/log_steps.h"
 
 #include "core/user_text.h"
+#include "sim/explain/program_log.h"
 #include "sim/programs/models/words.h"
-#include "sim/replay/program_log.h"
 
 namespace tally::sim {
 

@@ -10,7 +10,7 @@
 #include <tuple>
 
 #include "core/text.h"
-#include "sim/replay/program_log.h"
+#include "sim/explain/program_log.h"
 
 namespace tally::sim {
 namespace {

@@ -10,11 +10,11 @@
 #include <string_view>
 
 #include "core/user_text.h"
+#include "sim/explain/program_log.h"
+#include "sim/explain/story_text.h"
 #include "sim/programs/story/log_steps.h"
 #include "sim/programs/story/lost_files.h"
 #include "sim/programs/story/short_lines.h"
-#include "sim/replay/program_log.h"
-#include "sim/replay/story_text.h"
 
 namespace tally::sim {
 namespace {

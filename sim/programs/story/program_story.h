@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/replay/explain.h"
+#include "sim/explain/explain.h"
 
 namespace tally::sim {
 

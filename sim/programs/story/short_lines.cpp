@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "core/text.h"
-#include "sim/replay/program_log.h"
+#include "sim/explain/program_log.h"
 
 namespace tally::sim {
 namespace {

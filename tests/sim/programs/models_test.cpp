@@ -9,9 +9,9 @@
 #include <ctime>
 
 #include "sim/checker/transactions.h"
+#include "sim/explain/work_table.h"
 #include "sim/programs/findings/names.h"
 #include "sim/programs/models/printed_history.h"
-#include "sim/replay/work_table.h"
 #include "tests/sim/programs/histories.h"
 
 namespace tally::sim {

@@ -10,7 +10,7 @@
 #include "sim/plan/streams.h"
 #include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/server_options.h"
-#include "sim/workload/resp_reply.h"
+#include "sim/workload/calls/resp_reply.h"
 
 namespace tally::sim {
 

@@ -26,7 +26,7 @@
 #include "core/counter/operations.h"
 #include "sim/raft/sim_clients.h"
 #include "sim/tally/server/connections/client_machine.h"
-#include "sim/workload/resp_reply.h"
+#include "sim/workload/calls/resp_reply.h"
 
 namespace tally::sim {
 

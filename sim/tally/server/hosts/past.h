@@ -6,7 +6,7 @@
 
 #include "core/raft/members.h"
 #include "core/wire/entry.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 
 namespace tally::sim {
 

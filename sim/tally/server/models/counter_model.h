@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/workload/resp_reply.h"
+#include "sim/workload/calls/resp_reply.h"
 
 namespace tally::sim {
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "net/system/platform.h"
-#include "sim/world/sim_disk.h"
+#include "sim/world/disk/sim_disk.h"
 
 namespace tally::sim {
 

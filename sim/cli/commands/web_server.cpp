@@ -1,0 +1,111 @@
+#include "sim/cli/commands/web_server.h"
+
+#include <arpa/inet.h>
+#include <event2/buffer.h>
+#include <event2/event.h>
+#include <event2/http.h>
+#include <fmt/format.h>
+#include <sys/socket.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstring>
+#include <memory>
+#include <string_view>
+
+namespace tally::tools {
+namespace {
+
+constexpr const char* kLoopback = "127.0.0.1";
+constexpr int kHeaderBytesMax = 64 * 1024;
+constexpr int kBodyBytesMax = 16 * 1024 * 1024;
+constexpr int kTimeoutSeconds = 30;
+
+struct Server {
+  uint16_t port = 0;
+  const std::function<WebResponse(const WebRequest&)>& answer;
+};
+
+std::string header(evhttp_request* request, const char* name) {
+  const char* value = evhttp_find_header(evhttp_request_get_input_headers(request), name);
+  return value == nullptr ? "" : value;
+}
+
+// Returns why this request is refused, or an empty string if it is answered.
+std::string refusal(const Server& server, evhttp_request* request) {
+  const std::string host = header(request, "Host");
+  const bool is_own_host = host == fmt::format("{}:{}", kLoopback, server.port) ||
+                           host == fmt::format("localhost:{}", server.port);
+  if (!is_own_host) {
+    return fmt::format("This server answers only requests to {}:{}.", kLoopback, server.port);
+  }
+  // Refuse requests from the pages of other web sites: the Origin header must name this server.
+  // Only a GET request may lack the header, because browsers omit it when a page sends a GET
+  // request to its own server.
+  const bool is_post = evhttp_request_get_command(request) == EVHTTP_REQ_POST;
+  const std::string origin = header(request, "Origin");
+  if ((is_post || !origin.empty()) && origin != "http://" + host) {
+    return "Only the page of the debugger itself can read or change a run.";
+  }
+  if (is_post && !header(request, "Content-Type").starts_with("application/json")) {
+    return "The body of a POST request must have the type application/json.";
+  }
+  return {};
+}
+
+void on_request(evhttp_request* request, void* context) {
+  const Server& server = *static_cast<const Server*>(context);
+  WebResponse answer{.code = 403, .type = "text/plain; charset=utf-8"};
+  answer.body = refusal(server, request);
+  if (answer.body.empty()) {
+    evbuffer* input = evhttp_request_get_input_buffer(request);
+    std::string body(evbuffer_get_length(input), '\0');
+    evbuffer_remove(input, body.data(), body.size());
+    answer = server.answer({evhttp_request_get_command(request) == EVHTTP_REQ_POST,
+                            evhttp_request_get_uri(request), std::move(body)});
+  }
+  evkeyvalq* headers = evhttp_request_get_output_headers(request);
+  evhttp_add_header(headers, "Content-Type", answer.type.c_str());
+  // Do not let other websites embed the debugger or read its answers.
+  evhttp_add_header(headers, "Content-Security-Policy", "frame-ancestors 'none'");
+  evhttp_add_header(headers, "Cross-Origin-Resource-Policy", "same-origin");
+  evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
+  if (!answer.location.empty()) evhttp_add_header(headers, "Location", answer.location.c_str());
+  if (!answer.file_name.empty()) {
+    const std::string saved = fmt::format("attachment; filename=\"{}\"", answer.file_name);
+    evhttp_add_header(headers, "Content-Disposition", saved.c_str());
+  }
+  evbuffer_add(evhttp_request_get_output_buffer(request), answer.body.data(), answer.body.size());
+  evhttp_send_reply(request, answer.code, nullptr, nullptr);
+}
+
+}  // namespace
+
+std::string serve(uint16_t port, const std::function<void(uint16_t port)>& on_start,
+                  const std::function<WebResponse(const WebRequest&)>& answer) {
+  // Ignore SIGPIPE, which would end the process if a browser closed its connection too early.
+  std::signal(SIGPIPE, SIG_IGN);
+  const std::unique_ptr<event_base, decltype(&event_base_free)> base(event_base_new(),
+                                                                     event_base_free);
+  if (base == nullptr) return fmt::format("cannot wait for connections: {}", std::strerror(errno));
+  const std::unique_ptr<evhttp, decltype(&evhttp_free)> http(evhttp_new(base.get()), evhttp_free);
+  evhttp_set_allowed_methods(http.get(), EVHTTP_REQ_GET | EVHTTP_REQ_POST);
+  evhttp_set_max_headers_size(http.get(), kHeaderBytesMax);
+  evhttp_set_max_body_size(http.get(), kBodyBytesMax);
+  evhttp_set_timeout(http.get(), kTimeoutSeconds);
+  evhttp_bound_socket* bound = evhttp_bind_socket_with_handle(http.get(), kLoopback, port);
+  if (bound == nullptr) {
+    return fmt::format("cannot listen on port {}: {}; choose another one with --port", port,
+                       std::strerror(errno));
+  }
+  sockaddr_in address{};
+  socklen_t size = sizeof address;
+  getsockname(evhttp_bound_socket_get_fd(bound), reinterpret_cast<sockaddr*>(&address), &size);
+  Server server{ntohs(address.sin_port), answer};
+  evhttp_set_gencb(http.get(), on_request, &server);
+  on_start(server.port);
+  event_base_dispatch(base.get());
+  return {};
+}
+
+}  // namespace tally::tools

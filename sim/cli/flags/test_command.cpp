@@ -1,0 +1,94 @@
+#include "sim/cli/flags/test_command.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <span>
+#include <string_view>
+
+#include "lib/cli/command_line.h"
+#include "sim/cli/output/output.h"
+
+namespace tally::tools {
+namespace {
+
+// Returns the position of the `--` before the command, or the number of words.
+size_t end_of_flags(CLI::App& app, std::span<char*> words) {
+  const std::string_view verb = words.size() > 1 ? words[1] : "";
+  const auto takes_test = [&](CLI::App* one) {
+    return one->get_name() == verb && one->get_option_no_throw("--cluster") != nullptr;
+  };
+  if (app.get_subcommands(takes_test).empty()) return words.size();
+  for (size_t at = 2; at < words.size(); ++at) {
+    const bool is_for_gdb = verb == "debug" && (at + 1 == words.size() || words[at + 1][0] == '-');
+    if (words[at] == std::string_view("--") && !is_for_gdb) return at;
+  }
+  return words.size();
+}
+
+using Variables = google::protobuf::RepeatedPtrField<std::string>;
+
+bool inherit(const std::string& name, Variables& all) {
+  const char* value = std::getenv(name.c_str());
+  if (value != nullptr) all.Add(fmt::format("{}={}", name, value));
+  return value != nullptr;
+}
+
+std::string take_variables(const std::vector<std::string>& given, Variables& all) {
+  for (const std::string& variable : given) {
+    if (variable.find('=') != std::string::npos) {
+      all.Add(std::string(variable));
+    } else if (!inherit(variable, all)) {
+      return fmt::format("--env {}: this variable is not set; export it, or give NAME=VALUE",
+                         variable);
+    }
+  }
+  return {};
+}
+
+std::string take_test_command(std::span<char*> words, SubjectChoice& choice) {
+  if (words.empty() || words[0][0] == '-')
+    return "give a command after --, and all flags before it";
+  if (!choice.source.file.empty())
+    return "give either --cluster or a command; in a cluster file, `test` names the node with the "
+           "test";
+  sim::TestCommand& command = choice.source.command.emplace();
+  for (const char* word : words) command.add_argument(word);
+  std::error_code error;
+  command.set_directory(std::filesystem::current_path(error));
+  if (error) return "cannot find the current directory: " + error.message();
+  // Programs and packages are found through these. Others could put secrets into a capsule.
+  for (const char* name : {"PATH", "HOME"}) inherit(name, *command.mutable_environment());
+  return take_variables(choice.variables, *command.mutable_environment());
+}
+
+}  // namespace
+
+std::optional<int> parse_with_test_command(CLI::App& app, int argc, char** argv,
+                                           SubjectChoice& choice) {
+  const std::span words(argv, static_cast<size_t>(argc));
+  const size_t end = end_of_flags(app, words);
+  if (const auto exit = parse_command_line(app, static_cast<int>(end), argv, kExitUsage)) {
+    const auto is_program = [](const char* word) {
+      return std::string_view(word).starts_with("./") && access(word, X_OK) == 0;
+    };
+    if (exit == kExitUsage && end == words.size() && choice.open_cluster != nullptr && argc > 2 &&
+        words[1] == std::string_view("sweep") && std::ranges::any_of(words.subspan(2), is_program))
+      usage_error("to sweep a test, put -- before its command");
+    return exit;
+  }
+  std::string error;
+  if (end < words.size()) {
+    error = take_test_command(words.subspan(end + 1), choice);
+  } else if (!choice.source.file.empty()) {
+    error = take_variables(choice.variables, *choice.source.compose.mutable_environment());
+  } else if (!choice.variables.empty()) {
+    error = "--env needs a command after --, or --cluster with a compose project";
+  }
+  return error.empty() ? std::nullopt : std::optional(usage_error(error));
+}
+
+}  // namespace tally::tools

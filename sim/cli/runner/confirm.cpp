@@ -1,0 +1,237 @@
+#include "sim/cli/runner/confirm.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <deque>
+#include <vector>
+
+#include "core/text.h"
+#include "sim/cli/output/output.h"
+#include "sim/cli/output/style.h"
+#include "sim/cli/output/sweep_progress.h"
+#include "sim/cli/output/wording.h"
+#include "sim/cli/runner/child_runner.h"
+#include "sim/cli/runner/load.h"
+#include "sim/explain/activity.h"
+#include "sim/explain/layout.h"
+#include "sim/replay/capsule.h"
+
+namespace tally::tools {
+namespace {
+
+sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
+                               const RunForResult& run) {
+  sim::RunResult second = run(spec);
+  first.cpu_ns += second.cpu_ns;
+  if (second.digest == first.digest && fingerprint(second) == fingerprint(first)) {
+    first.violation = std::move(second.violation);
+    return first;
+  }
+  if (second.digest == 0) return second;
+  const auto same_count =
+      std::ranges::mismatch(first.marks, second.marks).in1 - first.marks.begin();
+  const std::vector<std::string> changes = sim::changed_inputs(first.inputs, second.inputs);
+  const std::string cause =
+      changes.empty()
+          ? "; a program may use RDRAND in code that cannot be patched, such as a shared file"
+          : "; meanwhile, " + changes.front();
+  first.set_verdict(
+      sim::RunResult::Verdict::kUnsupported,
+      fmt::format("the run does not repeat: it has ended with '{}', and a second one, which "
+                  "differs after event {}, with '{}'{}",
+                  fingerprint(first), same_count, fingerprint(second), cause));
+  if (first.test) first.test->failed.clear();
+  return first;
+}
+
+// Returns the last lines that the programs print in this run, and their stacks.
+std::string last_log_lines(sim::RunSpec spec) {
+  constexpr size_t kLogLinesMax = 12;
+  constexpr uint64_t kWallNsMax = 300'000'000'000;
+  const auto collect = [&](Channel& parent) {
+    std::deque<std::string> lines;
+    spec.waits_for_recovery = false;
+    spec.trace = [&](const sim::TraceLine& line) {
+      if (line.is_log()) lines.push_back(to_string(line) + "\n");
+      if (lines.size() > kLogLinesMax) lines.pop_front();
+    };
+    spec.takes_stacks = true;
+    const std::optional<sim::Scene> scene = sim::run(spec).scene;
+    if (!lines.empty()) parent.write("the last lines of the programs:\n");
+    for (const std::string& line : lines) parent.write(line);
+    if (scene) parent.write(stacks_text(scene->stacks));
+    return kExitOk;
+  };
+  return output_of_child(collect, kWallNsMax).value_or("");
+}
+
+std::shared_ptr<const sim::TestRun> calm_test_of(const sim::RunResult& result) {
+  return result.test ? std::make_shared<sim::TestRun>(*result.test) : nullptr;
+}
+
+Trial failed_trial(int exit_code, const std::string& reason) {
+  return {.exit_code = exit_code,
+          .failure = printable(reason) + "\n",
+          .shown_failure = sim::wrapped(program_name() + ": ", reason)};
+}
+
+void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
+                      const std::string& flags, Trial& trial) {
+  // Most bugs of these kinds need no fault, so they are no sign of a wrong cluster file.
+  trial.stops_sweep = !result.violates(sim::Oracle::kWatch) &&
+                      !result.violates(sim::Oracle::kIsolation) &&
+                      (!result.test || result.test->failed.empty());
+  const std::string replay =
+      run_command_line(kCalmSeed, (trial.stops_sweep ? " --trace text" : "") + flags);
+  const std::string head =
+      fmt::format("{}a run without any fault does not pass\n{}\n",
+                  trial.stops_sweep ? "no seeds were swept, because " : "", fingerprint(result));
+  std::string help;
+  if (trial.stops_sweep) {
+    if (result.digest != 0) help = last_log_lines(spec);
+    help +=
+        result.is_unsupported()
+            ? "This is a limit of the simulator, and says nothing about the programs.\n"
+        : !result.violation && spec.params.duration_ms() < spec.params.raft().election_timeout_ms()
+            ? "The run may be too short: check duration_ms.\n"
+        : spec.subject.source.compose.has_config()
+            ? "Check that the project and its tests work in Docker, without the internet.\n"
+        : spec.subject.source.command
+            ? "Check the command, and pass the variables that it needs with --env.\n"
+            : "Check the commands, the ports and the model in the cluster file, and the "
+              "answers of its clients. If they are right, the servers have a bug that needs no "
+              "fault.\n";
+  }
+  // Some harnesses fail an assertion on purpose.
+  const std::string offer = result.violates(sim::Oracle::kAssertion) && !spec.subject.source.command
+                                ? kWordingForPrograms.after_violation(*result.violation)
+                                : "";
+  trial.failure =
+      fmt::format("{}  {}\n{}replay: {}\n", head, message_of(result), help + offer, replay);
+  trial.shown_failure = sim::wrapped_lines(program_name() + ": " + head) +
+                        sim::message_text(message_of(result)) + sim::wrapped_lines(help) + offer +
+                        labelled_command("replay", replay);
+}
+
+}  // namespace
+
+sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
+                             const RunForResult& run_shared, RepeatCounts* repeated) {
+  constexpr int kRepeatCountMax = 3;
+  // While a sweep may still be green, a violation must come out at once. Its repetition then waits.
+  sim::RunSpec first = spec;
+  if (repeated != nullptr && repeated->empty()) first.waits_for_recovery = false;
+  sim::RunResult result = run_shared ? run_shared(first) : run(first);
+  if (!result.violation || (repeated != nullptr && result.is_known())) return result;
+  if (repeated == nullptr || (*repeated)[fingerprint(result)] < kRepeatCountMax) {
+    result = repeated_result(spec, std::move(result), run);
+    if (repeated != nullptr && result.violation) ++(*repeated)[fingerprint(result)];
+  }
+  if (!spec.params.disk().harsh() || !result.violation) return result;
+  const sim::RunResult mild = run(without_harsh_disk(spec));
+  result.cpu_ns += mild.cpu_ns;
+  result.violation->message += harsh_disk_text(fingerprint(result), mild);
+  return result;
+}
+
+sim::RunSpec without_harsh_disk(sim::RunSpec spec) {
+  spec.params.mutable_disk()->set_harsh(false);
+  spec.waits_for_recovery = false;
+  return spec;
+}
+
+std::string harsh_disk_text(const std::string& failure, const sim::RunResult& mild) {
+  if (fingerprint(mild) == failure)
+    return " [does not need disk.harsh: it also happens on a disk like ext4]";
+  if (mild.is_unsupported()) return " [may need disk.harsh: the run without it is unsupported]";
+  return fmt::format(
+      " [needs disk.harsh: on a disk like ext4, this run ends with '{}'; "
+      "`harsh_disk: false` in the cluster file keeps seeds from drawing it]",
+      fingerprint(mild));
+}
+
+std::shared_ptr<const sim::TestRun> run_calm_test(const sim::Subject& subject) {
+  sim::RunSpec spec;
+  if (!make_run_spec(subject, {}, kCalmSeed, {}, spec).empty()) return nullptr;
+  SweepProgress progress{std::chrono::nanoseconds(kNoWallLimitNs)};  // only for a terminal
+  ChildRunner runner(kNoWallLimitNs);
+  runner.is_cancelled = [&] {
+    progress.show([] { return "timing the test without faults"; });
+    return false;
+  };
+  const sim::RunResult result = runner.run(spec);
+  progress.clear();
+  return calm_test_of(result);
+}
+
+Trial try_without_faults(const SweepOptions& options) {
+  std::vector<std::string> assignments = options.assignments;
+  std::erase_if(assignments, [&](const std::string& one) {
+    return options.subject.has_test || one.starts_with("faults.") || one.starts_with("network.");
+  });
+  sim::RunSpec spec;
+  if (!make_run_spec(options.subject, {}, kCalmSeed, assignments, spec).empty()) {
+    assignments.clear();  // they fit only the sweep's own parameters
+    const std::string error = make_run_spec(options.subject, {}, kCalmSeed, {}, spec);
+    if (!error.empty()) return failed_trial(kExitUsage, error);
+  }
+  SweepProgress progress{std::chrono::nanoseconds(options.progress_ns)};
+  // Each run has its own process, whose id and addresses must not matter.
+  const GoesOn is_in_time = for_ns(options.wall_ns_max);
+  bool is_late = false;
+  const auto run_once = [&](std::optional<uint64_t> stage) {
+    ChildRunner runner(kNoWallLimitNs);
+    runner.is_cancelled = [&] {
+      progress.show([] { return "trying a run without faults"; });
+      return is_late = options.wall_ns_max > 0 && !is_in_time();
+    };
+    runner.begin(spec, stage);
+    return runner.finish(spec);
+  };
+  Trial trial;
+  sim::RunResult result = run_once(std::nullopt);
+  if (!result.is_unsupported()) {
+    const sim::RunResult copied = run_once(0);
+    if (copied.digest != result.digest || fingerprint(copied) != fingerprint(result)) {
+      result = repeated_result(spec, result,
+                               [&](const sim::RunSpec&) { return run_once(std::nullopt); });
+      trial.sharing_problem = "a copy of these programs does not run as they do";
+    }
+  }
+  progress.clear();
+  if (is_late) {
+    return failed_trial(
+        kExitUndecided,
+        "no seeds were swept, because the runs without faults need longer than --for allows");
+  }
+  trial.activity = result.activity;
+  trial.calm_test = calm_test_of(result);
+  trial.has_passed = result.is_ok();
+  const bool may_go_on = result.is_ok() || result.is_known();
+  if (!trial.activity.empty() && !options.subject.source.command &&
+      ((options.is_verbose && !options.json) || !may_go_on)) {
+    fmt::print(result.is_ok() ? stdout : stderr, "in a run without faults:\n{}",
+               sim::activity_text(trial.activity));
+    std::fflush(stdout);
+  }
+  if (may_go_on) {
+    if (const std::string names = sim::isolated_nodes_text(trial.activity);
+        !names.empty() && !options.subject.source.compose.has_config()) {
+      fmt::print(stderr, "{}",
+                 sim::wrapped(
+                     program_name() + ": ",
+                     "warning: these nodes exchange nothing with the others, so they may not form "
+                     "a cluster: " +
+                         names));
+    }
+    return trial;
+  }
+  SubjectChoice choice = options.choice;
+  if (choice.source.empty()) choice.source = options.subject.source;
+  trial.exit_code = exit_code(result);
+  describe_failure(spec, result, run_flags(choice, std::string(kNoFaults), assignments), trial);
+  return trial;
+}
+
+}  // namespace tally::tools

@@ -1,0 +1,17 @@
+// `tallysim sweep`: simulates many seeds in parallel, and prints a summary.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "sim/cli/runner/sweep_options.h"
+
+namespace tally::tools {
+
+std::string capsule_path(const SweepOptions& options, uint64_t seed);
+std::string results_path(const SweepOptions& options);
+
+// Runs the sweep, prints the summary to stdout, and returns the exit code.
+int sweep(const SweepOptions& options);
+
+}  // namespace tally::tools

@@ -1,0 +1,283 @@
+#include "sim/cli/sweep/sweep_stories.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include <algorithm>
+#include <chrono>
+#include <csignal>
+#include <filesystem>
+#include <optional>
+
+#include "core/text.h"
+#include "sim/cli/commands/shrink.h"
+#include "sim/cli/output/output.h"
+#include "sim/cli/runner/child.h"
+#include "sim/cli/runner/run.h"
+#include "sim/cli/sweep/sweep_summary.h"
+#include "sim/explain/explain.h"
+#include "sim/explain/layout.h"
+#include "sim/explain/plain_words.h"
+#include "sim/plan/failure_id.h"
+#include "sim/plan/page_mark.h"
+#include "sim/report/report.h"
+
+namespace tally::tools {
+namespace {
+
+namespace fs = std::filesystem;
+using WallClock = std::chrono::steady_clock;
+
+// A single run may take this long. Shrinking gets it on top of its own time, to confirm its result.
+constexpr std::chrono::minutes kStoryRunTimeMax{5};
+// Of more, only the end is kept, which has the verdict or the error.
+constexpr size_t kStoryBytesMax = 256 << 10;
+
+// Each step runs in a process of its own, because the failure may be a crash or an endless loop.
+class StoryTeller {
+ public:
+  StoryTeller(const SweepOptions& options, const StoryHeartbeat& heartbeat,
+              const sim::FailedRun& run, std::chrono::nanoseconds run_time_max)
+      : options_(options), heartbeat_(heartbeat), run_(run), run_time_max_(run_time_max) {}
+
+  // Returns nullopt if the heartbeat has ended the work. A seed that fails several tests has
+  // several stories, which `ordinal` counts.
+  std::optional<sim::FailureStory> tell(std::optional<std::chrono::nanoseconds> shrink_time,
+                                        int ordinal) {
+    std::string remarks;
+    if (shrink_time) {
+      const std::string path = fmt::format("{}/story-{}{}.txtpb", options_.out_directory, run_.seed,
+                                           ordinal > 1 ? fmt::format("-{}", ordinal) : "");
+      Step step = take_step("shrinking", *shrink_time + kStoryRunTimeMax,
+                            [&](Channel&) { return shrink_to(path, *shrink_time); });
+      const std::string command =
+          fmt::format("{} explain {}{}", program_name(), shell_word(path),
+                      options_.choice.source.command ? "" : run_flags(options_.choice, "", {}));
+      if (step.is_done)
+        step = take_step("explaining", run_time_max_,
+                         [&](Channel& parent) { return explain_file(path, command, parent); });
+      if (step.is_done) return with_timeline(step, {run_.seed, step.text, command});
+      remarks = "the run could not be shrunk: " + step.text;
+    }
+    const Step step = take_step("explaining", run_time_max_,
+                                [&](Channel& parent) { return explain_seed(parent); });
+    const sim::FailureStory story = with_timeline(
+        step, {run_.seed, remarks + (step.is_done ? "" : "there is no story: ") + step.text, ""});
+    return is_ended_ ? std::nullopt : std::optional(story);
+  }
+
+  // Repeats the run in `path`. A `story` without a text gets that of this run.
+  std::optional<sim::FailureStory> retell(const std::string& path, sim::FailureStory story) {
+    const std::string command = fmt::format("{} explain {}", program_name(), shell_word(path));
+    const Step step = take_step("explaining", run_time_max_, [&](Channel& parent) {
+      return explain_file(path, command, parent);
+    });
+    if (story.text.empty()) story.text = step.text;
+    story = with_timeline(step, story);
+    return step.is_done ? std::optional(story) : std::nullopt;
+  }
+
+ private:
+  struct Step {
+    bool is_done = false;
+    std::string text;  // what it has written, or else why it has failed
+  };
+
+  // The name of a timeline depends on the final story, which the child that draws it cannot know.
+  fs::path draft_path() const {
+    return fs::path(options_.out_directory) / fmt::format("timeline-{}.html", run_.seed);
+  }
+  sim::FailureStory with_timeline(const Step& step, sim::FailureStory story) const {
+    if (options_.out_directory.empty()) return story;
+    std::error_code ignored;  // the page then has no link
+    if (step.is_done)
+      fs::rename(draft_path(), draft_path().replace_filename(timeline_name(story)), ignored);
+    fs::remove(draft_path(), ignored);
+    return story;
+  }
+
+  // `work` writes its result or its error to the channel, and returns an exit code.
+  Step take_step(const char* verb, std::chrono::nanoseconds time_max,
+                 const std::function<int(Channel& parent)>& work) {
+    const std::string activity = fmt::format("{} seed {}", verb, run_.seed);
+    const auto goes_on = [&] { return !(is_ended_ = is_ended_ || !heartbeat_(activity)); };
+    if (!goes_on()) return {};
+    Child child([&](Channel& parent) {
+      for (const int signal : {SIGINT, SIGTERM}) std::signal(signal, SIG_DFL);
+      dup2(open("/dev/null", O_WRONLY | O_CLOEXEC), STDOUT_FILENO);
+      dup2(parent.descriptor(), STDERR_FILENO);
+      return work(parent);
+    });
+    if (!child.error().empty()) return {false, child.error() + "\n"};
+    std::string& text = child.received;
+    const auto until = WallClock::now() + time_max;
+    const bool has_ended = child.read_all([&] {
+      if (text.size() > kStoryBytesMax) text.erase(0, text.size() - kStoryBytesMax);
+      return WallClock::now() < until && goes_on();
+    });
+    if (!has_ended) return {false, activity + " has taken too long\n"};
+    const int status = child.join();
+    if (status != 0 && text.empty()) text = activity + " has ended its process\n";
+    return {status == 0, printable_lines(text)};
+  }
+
+  int shrink_to(const std::string& path, std::chrono::nanoseconds time) const {
+    ShrinkOptions shrink;
+    shrink.run.scenario = capsule_path(options_, run_.seed);
+    shrink.out = path;
+    shrink.sought_clause = sim::test_in(run_.kind);
+    shrink.wall_ns_max = static_cast<uint64_t>(time.count());
+    shrink.jobs = options_.jobs;
+    return shrink_command(options_.choice, shrink);
+  }
+
+  int explain_file(const std::string& path, const std::string& command, Channel& parent) const {
+    LoadedRun loaded;
+    sim::RunSpec spec;
+    std::string error;
+    if (has_swept()) {
+      error = load_for(options_.subject, path, loaded);
+      if (error.empty()) error = spec_of(loaded, seed_of({}, loaded.scenario), {}, spec);
+    } else {
+      dup2(STDOUT_FILENO, STDERR_FILENO);  // warnings about the cluster file are no story
+      RunOptions saved;
+      saved.scenario = path;
+      error = load_spec(options_.choice, saved, loaded, spec);
+    }
+    if (!error.empty()) return load_error(loaded, error);
+    return write_story(loaded.scenario, spec, {!loaded.capsule, command}, parent);
+  }
+
+  int explain_seed(Channel& parent) const {
+    sim::RunSpec spec;
+    const std::string error =
+        make_run_spec(options_.subject, options_.scenario, run_.seed, options_.assignments, spec);
+    return error.empty() ? write_story(options_.scenario, spec, {false, run_.replay}, parent)
+                         : usage_error(error);
+  }
+
+  // False for saved results, whose runs name their own subject, and may have changed since.
+  bool has_swept() const { return options_.subject.planner != nullptr; }
+
+  struct Caption {
+    bool is_shrunken = false;
+    std::string command;
+  };
+
+  void draw(const sim::World& world, const sim::RunResult& result, const Caption& caption) const {
+    if (options_.out_directory.empty()) return;
+    const std::string title =
+        fmt::format("seed {}{}: {}", run_.seed, caption.is_shrunken ? ", shrunk" : "",
+                    sim::failure_name(fingerprint(result)));
+    const std::string page =
+        report_html(world.spec(), result, world.story(), title, caption.command);
+    if (!write_text_file(draft_path(), sim::marked_page(page))) unlink(draft_path().c_str());
+  }
+
+  int write_story(const sim::Scenario& scenario, sim::RunSpec& spec, const Caption& caption,
+                  Channel& parent) const {
+    constexpr size_t kStoryLinesMax = 60;
+    spec.explain = true;
+    spec.sought_clause = sim::test_in(run_.kind);
+    dup2(STDOUT_FILENO, STDERR_FILENO);  // what the code under test prints is no part of the story
+    return run_in_this_process(
+        spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+          if (result.violation && caption.is_shrunken) {
+            parent.write(short_story_text(spec, result, world.story()));
+            // The requests and log lines that follow in the message are in the story.
+            const std::vector<std::string> lines = sim::message_lines(result.violation->message);
+            const bool quotes = lines.size() > 1 && !result.violates(sim::Oracle::kTest) &&
+                                (lines[0].ends_with(':') || lines[0].ends_with('.'));
+            parent.write(sim::message_text(quotes ? lines[0].substr(0, lines[0].size() - 1)
+                                                  : result.violation->message));
+          } else if (result.violation) {
+            parent.write(explain_text(spec, result, world.story(), kStoryLinesMax));
+          } else {
+            sim::apply_expectations(scenario, result);
+            parent.write(result.violation ? fmt::format("an expectation does not hold: {}\n",
+                                                        result.violation->message)
+                                          : fmt::format("repeated, the run has the verdict {}\n",
+                                                        sim::to_string(result.verdict)));
+          }
+          if (!result.violation || (!has_swept() && !ends_as(result, run_.kind)))
+            return kExitUndecided;
+          draw(world, result, caption);
+          return kExitOk;
+        });
+  }
+
+  const SweepOptions& options_;
+  const StoryHeartbeat& heartbeat_;
+  const sim::FailedRun& run_;
+  const std::chrono::nanoseconds run_time_max_;
+  bool is_ended_ = false;
+};
+
+std::vector<FailureKind> kinds_to_tell(const sim::SweepRecord& record) {
+  constexpr size_t kStoriesMax = 10;
+  std::vector<FailureKind> kinds = kinds_of(record);
+  std::erase_if(kinds, [&](const FailureKind& runs) {
+    return !is_violation(runs) || always_fails(record, runs);
+  });
+  kinds.resize(std::min(kinds.size(), kStoriesMax));
+  return kinds;
+}
+
+}  // namespace
+
+void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
+                 sim::SweepRecord& record) {
+  const std::vector<FailureKind> kinds = kinds_to_tell(record);
+  // If only the page wants the stories, a run that never ends must not hold up a short sweep.
+  std::chrono::nanoseconds run_time_max = kStoryRunTimeMax;
+  if (options.shrink_ns == 0 && options.junit_file.empty()) {
+    run_time_max = std::min(
+        run_time_max, std::chrono::seconds(30) + 3 * std::chrono::nanoseconds(record.wall_ns));
+  }
+  const auto until = WallClock::now() + std::chrono::nanoseconds(options.shrink_ns);
+  std::map<uint64_t, int> told_counts;  // by seed
+  for (auto left = std::ssize(kinds); const FailureKind& runs : kinds) {
+    // Each kind gets an equal share of the time that the earlier ones have left.
+    const std::chrono::nanoseconds share = (until - WallClock::now()) / left--;
+    const auto story = StoryTeller(options, heartbeat, *runs.front(), run_time_max)
+                           .tell(share.count() > 0 ? std::optional(share) : std::nullopt,
+                                 ++told_counts[runs.front()->seed]);
+    if (!story) return;
+    record.stories[runs.front()->kind] = *story;
+  }
+}
+
+void add_missing_timelines(const SubjectChoice& choice, const std::string& directory,
+                           sim::SweepRecord& record) {
+  SweepOptions options;
+  options.choice = choice;
+  options.out_directory = directory;
+  const StoryHeartbeat heartbeat = [](const std::string&) { return true; };
+  for (const FailureKind& runs : kinds_to_tell(record)) {
+    const sim::FailedRun& run = shown_run(record, runs);
+    sim::FailureStory story{run.seed, "", ""};
+    if (record.stories.contains(run.kind)) story = record.stories.at(run.kind);
+    fs::path path = saved_capsule(run);
+    if (!story.explain.empty()) path.replace_filename(fmt::format("story-{}.txtpb", story.seed));
+    std::error_code ignored;
+    if (fs::exists(path.parent_path() / timeline_name(story), ignored) ||
+        !fs::is_regular_file(path, ignored))
+      continue;
+    StoryTeller teller(options, heartbeat, run, std::chrono::minutes(1));
+    if (const auto told = teller.retell(path, story)) record.stories[run.kind] = *told;
+  }
+}
+
+std::string timeline_name(const sim::FailureStory& story) {
+  return fmt::format("timeline-{}-{:08x}.html", story.seed,
+                     XXH3_64bits(story.text.data(), story.text.size()) >> 32);
+}
+
+std::string saved_capsule(const sim::FailedRun& run) {
+  return fs::path(run.origin).replace_filename(fmt::format("seed-{}.capsule", run.seed));
+}
+
+}  // namespace tally::tools

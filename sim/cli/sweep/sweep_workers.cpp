@@ -1,0 +1,220 @@
+#include "sim/cli/sweep/sweep_workers.h"
+
+#include <fmt/format.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <csignal>
+#include <cstring>
+#include <memory>
+#include <new>
+#include <utility>
+
+#include "sim/cli/output/output.h"
+#include "sim/cli/runner/shared_runs.h"
+#include "sim/cli/runner/supervisor.h"
+#include "sim/cli/sweep/seed_queue.h"
+
+namespace tally::tools {
+namespace {
+
+using WallClock = std::chrono::steady_clock;
+
+constexpr uint64_t kNoSeed = ~uint64_t{0};
+
+// Data in shared memory, through which the main process and its worker processes keep track of the
+// seeds to simulate.
+struct Shared {
+  SeedQueue seeds;
+  // The seed that each worker is currently running, or kNoSeed if the worker is idle.
+  std::atomic<uint64_t> running[kJobsMax] = {};
+  // True while that seed is repeated, because it has ended with a violation.
+  std::atomic<bool> is_repeating[kJobsMax] = {};
+};
+
+// ---- Code of the worker processes
+
+#ifdef TALLY_COVERAGE
+extern "C" void __gcov_dump();
+#endif
+
+// Runs one seed after the other, and sends the result of each, until no seeds are left.
+int work(const SweepOptions& options, const std::string& sharing_problem, Shared& shared,
+         unsigned worker, const Channel& parent) {
+  std::signal(SIGINT, SIG_IGN);  // ignore Ctrl-C; the parent process stops the workers
+  begin_runs_for(parent, options.subject);
+  SharedRuns runs(options.scenario, sharing_problem);
+  const auto run_alone = [&](const sim::RunSpec& spec) {
+    shared.is_repeating[worker].store(true);
+    return runs.run_alone(spec);
+  };
+  const auto run_shared = [&](const sim::RunSpec& spec) { return runs.run(spec); };
+  RepeatCounts repeated;
+  while (const std::optional<uint64_t> taken = shared.seeds.take(worker)) {
+    const uint64_t seed = *taken;
+    shared.is_repeating[worker].store(false);
+    shared.running[worker].store(seed);
+    sim::RunSpec spec;
+    const std::string error =
+        sim::make_run_spec(options.subject, options.scenario, seed, options.assignments, spec);
+    sim::RunResult result;
+    if (error.empty()) {
+      result = supervisor_of(options.subject).confirmed(spec, run_alone, run_shared, &repeated);
+    } else {
+      result.seed = seed;
+      result.set_verdict(sim::RunResult::Verdict::kUndecided,
+                         "the options conflict with the random choices of this seed: " + error);
+    }
+    parent.send(packed(std::move(result)));
+    shared.running[worker].store(kNoSeed);
+  }
+  runs.forget_boot();
+#ifdef TALLY_COVERAGE
+  __gcov_dump();  // _exit() would not write the counters
+#endif
+  return kExitOk;
+}
+
+// ---- Code of the parent process, which controls the worker processes
+
+struct Worker {
+  std::unique_ptr<Child> child;      // null if it has ended
+  Supervisor::Watch watch;           // of its current run
+  uint64_t reported_seed = kNoSeed;  // the last seed whose result it has sent
+  WallClock::time_point busy_since = WallClock::now();
+};
+
+class Workers {
+ public:
+  Workers(const SweepOptions& options, const std::string& sharing_problem, const WorkerHooks& hooks)
+      : options_(options), sharing_problem_(sharing_problem), hooks_(hooks) {}
+
+  bool run() {
+    void* memory =
+        mmap(nullptr, sizeof(Shared), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (memory == MAP_FAILED) {
+      fmt::print(stderr, "{}: cannot allocate shared memory: {}\n", program_name(),
+                 std::strerror(errno));
+      return false;
+    }
+    shared_ = new (memory)
+        Shared{{options_.first_seed, options_.last_seed, options_.subject.seeds_per_boot}};
+    workers_.resize(options_.jobs);
+    for (unsigned number = 0; number < options_.jobs; ++number) {
+      if (!start_worker(number)) return false;
+    }
+    collect();
+    if (hooks_.is_out_of_time()) report_unfinished_seeds();
+#ifdef TALLY_COVERAGE
+    shared_->seeds.close();
+    for (const Worker& worker : workers_) {
+      if (worker.child) worker.child->join();  // it must live to write its counters
+    }
+#endif
+    workers_.clear();
+    munmap(memory, sizeof(Shared));
+    return true;
+  }
+
+ private:
+  bool start_worker(unsigned number) {
+    shared_->running[number].store(kNoSeed);
+    auto child = std::make_unique<Child>([&](Channel& parent) {
+      return work(options_, sharing_problem_, *shared_, number, parent);
+    });
+    if (!child->error().empty()) {
+      fmt::print(stderr, "{}: {}\n", program_name(), child->error());
+      return false;
+    }
+    const pid_t pid = child->pid();
+    workers_[number] = {std::move(child), supervisor_.watch(pid, kNoWallLimitNs)};
+    return true;
+  }
+
+  void collect() {
+    while (!hooks_.should_stop()) {
+      std::vector<Channel*> open;
+      for (const Worker& worker : workers_) {
+        if (worker.child) open.push_back(worker.child.get());
+      }
+      if (open.empty()) return;
+      Channel::read_any(open);
+      for (unsigned number = 0; number < workers_.size(); ++number) {
+        if (workers_[number].child) attend_to(number);
+      }
+      hooks_.on_tick();
+    }
+  }
+
+  // A seed that was just unlucky to begin last says nothing, and is left out.
+  void report_unfinished_seeds() {
+    for (unsigned number = 0; number < workers_.size(); ++number) {
+      const Worker& worker = workers_[number];
+      const WallClock::duration busy = WallClock::now() - worker.busy_since;
+      sim::RunResult result;
+      result.seed = shared_->running[number].load();
+      if (!worker.child || result.seed == kNoSeed || result.seed == worker.reported_seed) continue;
+      std::string why;
+      if (shared_->is_repeating[number].load()) {
+        why = "the run has ended with a violation, and --for has cut its repetition short";
+      } else if (slowest_ &&
+                 busy >= std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_)) {
+        why = fmt::format(
+            "the run seems stuck: --for has ended it after {} s, and the slowest other "
+            "one has taken {} ms",
+            busy / std::chrono::seconds(1), *slowest_ / std::chrono::milliseconds(1));
+      }
+      if (why.empty()) continue;
+      result.set_verdict(sim::RunResult::Verdict::kUndecided, std::move(why));
+      hooks_.on_result(result);
+    }
+  }
+
+  void attend_to(unsigned number) {
+    Worker& worker = workers_[number];
+    while (const std::optional<std::string> bytes = worker.child->take_message()) {
+      const sim::RunResult result = unpack_result(*bytes);
+      worker.reported_seed = result.seed;
+      const WallClock::time_point began = std::exchange(worker.busy_since, WallClock::now());
+      slowest_ = std::max(slowest_, std::optional(worker.busy_since - began));
+      worker.watch = supervisor_.watch(worker.child->pid(), kNoWallLimitNs);
+      hooks_.on_result(result);
+    }
+    // A worker closes its socket when it has finished, failed a CHECK, or crashed.
+    std::optional<sim::RunResult> result;
+    if (!worker.child->is_closed() && !(result = worker.watch())) return;
+    const int status = result ? worker.child->kill() : worker.child->join();
+    worker.child.reset();
+    // Exit code 0 does not prove that the worker finished its work. The code under test may have
+    // called exit(0). So also check that no seed was still running.
+    const uint64_t seed = shared_->running[number].load();
+    if (seed == kNoSeed && WIFEXITED(status) && WEXITSTATUS(status) == kExitOk) return;
+    if (seed != kNoSeed && seed != worker.reported_seed) {
+      if (!result) result = supervisor_.death(status);
+      result->seed = seed;
+      hooks_.on_result(*result);
+    }
+    if (!hooks_.should_stop()) start_worker(number);
+  }
+
+  const SweepOptions& options_;
+  const std::string& sharing_problem_;
+  const WorkerHooks& hooks_;
+  const Supervisor& supervisor_ = supervisor_of(options_.subject);
+  Shared* shared_ = nullptr;
+  std::vector<Worker> workers_;
+  std::optional<WallClock::duration> slowest_;  // of the seeds that have finished
+};
+
+}  // namespace
+
+bool run_workers(const SweepOptions& options, const std::string& sharing_problem,
+                 const WorkerHooks& hooks) {
+  return Workers(options, sharing_problem, hooks).run();
+}
+
+}  // namespace tally::tools

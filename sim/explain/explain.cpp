@@ -1,0 +1,562 @@
+#include "sim/explain/explain.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <cstdint>
+#include <iterator>
+#include <map>
+#include <string_view>
+#include <vector>
+
+#include "core/counter/operations.h"
+#include "sim/explain/layout.h"
+#include "sim/explain/plain_words.h"
+#include "sim/explain/sides.h"
+#include "sim/explain/story_text.h"
+#include "sim/plan/oracle_list.h"
+#include "sim/plan/plan.h"
+#include "sim/world/client_schedule.h"
+
+namespace tally::sim {
+namespace {
+
+// Like find(), but "c1" is not found in "c10" or "c1.0".
+size_t find_words(std::string_view text, std::string_view words) {
+  const auto is_letter = [&](size_t i) {
+    return i < text.size() && std::isalnum(static_cast<unsigned char>(text[i])) != 0;
+  };
+  size_t at = text.find(words);
+  for (; at != text.npos; at = text.find(words, at + 1)) {
+    const size_t end = at + words.size();
+    if (!is_letter(end - 1) || !is_letter(text.substr(end).starts_with('.') ? end + 1 : end)) break;
+  }
+  return at;
+}
+
+bool has_words(std::string_view text, std::string_view words) {
+  return find_words(text, words) != text.npos;
+}
+
+// The history calls a counter that is kept in a record "record c0".
+std::string name_in(const Operation& operation) {
+  return operation.counter.substr(operation.counter.rfind(' ') + 1);
+}
+
+// To find an operation in the trace, we search for a text such as "increment c0 by 5". This
+// function builds that text. With `any_delta`, it leaves out the 5, so that all increments of c0
+// match.
+std::string request_search_text(const Operation& operation, bool any_delta) {
+  if (operation.counter.starts_with("record ")) return name_in(operation);
+  if (operation.kind == Operation::Kind::kGet) return query_text(value_query(operation.counter));
+  const Bytes command = increment_command({.name = operation.counter, .delta = operation.delta});
+  const std::string text = command_text(command.view());
+  return any_delta ? text.substr(0, text.rfind(' ') + 1) : text;
+}
+
+// Finds the first node that committed the log entry named in the violation, and returns that node's
+// state at that moment. Returns null if there is no such entry or commit.
+const Story::NodeState* commit_of_entry(const RunResult& result, const Story& story) {
+  const LogIndex entry = result.violation->entry;
+  const Oracle oracle = result.violation->oracle;
+  // Index 0 means that the violation is not about a particular log entry.
+  if (entry == LogIndex(0)) return nullptr;
+  // These two checks detect wrong answers to clients, such as a read that missed a committed log
+  // entry.
+  const bool is_wrong_answer = oracle == Oracle::kWitness || oracle == Oracle::kReads;
+  // The time of an entry's commit matters only if a client has got a wrong answer.
+  if (!is_wrong_answer) return nullptr;
+  const std::vector<Story::NodeState>& states = story.node_states();
+  const auto commit =
+      std::find_if(states.begin(), states.end(),
+                   [&](const Story::NodeState& state) { return state.commit_index >= entry; });
+  return commit == states.end() ? nullptr : &*commit;
+}
+
+// Returns the event in which a client sent a request or got an answer, or 0 if there is none.
+uint64_t event_of_client(const Story& story, uint32_t client, int64_t at_ns) {
+  const VirtualTime at{Duration(at_ns)};
+  if (const uint64_t event = story.client_event_at(client, at)) return event;
+  // A client inside a node's process has lines, but the events are those of its host.
+  const Who who = Who::client(client);
+  for (const TraceLine& line : story.lines()) {
+    if (line.at == at && line.who == who) return line.event;
+  }
+  return 0;
+}
+
+// To explain a violation, we start from its symptoms, such as a wrong answer to a client, and trace
+// back their causes. This function returns the events to start from.
+std::vector<uint64_t> root_events(const RunResult& result, const Story& story) {
+  const Violation& violation = *result.violation;
+  std::vector<uint64_t> events;
+  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  for (const InvolvedRequest& one : involved) {
+    events.push_back(event_of_client(story, one.client, one.invoke_ns));
+    if (one.return_ns) events.push_back(event_of_client(story, one.client, *one.return_ns));
+  }
+  if (violation.oracle == Oracle::kExactlyOnce && !involved.empty()) {
+    const std::vector<uint64_t> told = story.events_with([&](const TraceLine& line) {
+      return line.text().find(involved.front().words) != std::string::npos;
+    });
+    events.insert(events.end(), told.begin(), told.end());
+  }
+  if (checks_final_state(violation.oracle)) {
+    events = story.last_events();
+    const std::vector<uint64_t> phases =
+        story.events_with([](const TraceLine& line) { return line.who.kind == Who::kPhase; });
+    events.insert(events.end(), phases.begin(), phases.end());
+  }
+  if (const Story::NodeState* commit = commit_of_entry(result, story)) {
+    events.push_back(commit->event);
+    if (violation.oracle == Oracle::kReads) events.push_back(violation.event);
+  }
+  std::erase(events, uint64_t{0});
+  if (events.empty()) events.push_back(std::min(violation.event, story.event_count()));
+  return events;
+}
+
+// Finds the trace lines about one client request that played a part in the failure.
+struct RequestMatcher {
+  // The text that identifies this request in the trace, such as "get c0".
+  std::string words;
+  // The client waited for the answer to its request from `from_ns` to `to_ns`.
+  int64_t from_ns;
+  int64_t to_ns;
+  // If this is not 0, the matcher finds the lines of this event instead (see sides_of()).
+  uint64_t event = 0;
+  // At the Redis and HTTP ports, a client has other words than the nodes. These are its own lines.
+  std::vector<TraceLine> own_lines = {};
+};
+
+bool is_commit(const TraceLine& line) { return line.kind == TraceLine::kCommit; }
+
+// Returns what the client has sent to a port and got from it, or nothing if it has used none. If
+// the request has a counter's `name`, it may have several steps, and others may be beside it.
+std::vector<TraceLine> lines_at_port(const InvolvedRequest& request, const std::string& name,
+                                     std::vector<TraceLine> lines) {
+  const Who client = Who::client(request.client);
+  std::erase_if(lines, [&](const TraceLine& line) {
+    const int64_t at_ns = line.at.time_since_epoch().count();
+    if (line.who != client) return true;
+    if (name.empty()) return at_ns != request.invoke_ns && at_ns != request.return_ns;
+    // Without an answer, the connection has ended.
+    if (at_ns == request.return_ns && line.kind == TraceLine::kConnectionEnd) return false;
+    return at_ns < request.invoke_ns || at_ns > request.return_ns.value_or(INT64_MAX) ||
+           !has_words(line.text(), name);
+  });
+  const auto is_question = [&](const TraceLine& line) {
+    return line.at.time_since_epoch().count() == request.invoke_ns &&
+           line.kind == TraceLine::kPortRequest;
+  };
+  return std::ranges::any_of(lines, is_question) ? lines : std::vector<TraceLine>();
+}
+
+// Returns the requests that are involved in the violation, so that the explanation can show all
+// trace lines about them. If there are more than eight requests, returns none, because so many
+// lines would crowd out everything else.
+std::vector<RequestMatcher> request_matchers(const RunResult& result, const Story& story) {
+  constexpr size_t kRequestCountMax = 8;
+  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  std::vector<RequestMatcher> matchers;
+  if (involved.size() > kRequestCountMax) return matchers;
+  const std::vector<TraceLine> lines = story.lines();
+  const Violation& violation = *result.violation;
+  for (const InvolvedRequest& request : involved) {
+    RequestMatcher one{request.words, request.invoke_ns, INT64_MAX};
+    std::string name;
+    if (matchers.size() >= violation.requests.size()) {
+      name = name_in(
+          result.history[violation.operations[matchers.size() - violation.requests.size()]]);
+    }
+    one.own_lines = lines_at_port(request, name, lines);
+    if (violation.oracle != Oracle::kExactlyOnce) {
+      one.to_ns = request.return_ns.value_or(INT64_MAX);
+      // Find the trace line in which the client first sent this request. That line includes the
+      // session and sequence number, which let us tell this request from similar ones.
+      const Who client = Who::client(request.client);
+      for (const TraceLine& line : lines) {
+        if (!one.own_lines.empty()) break;
+        const size_t at = find_words(line.words, one.words);
+        const bool first = line.at.time_since_epoch().count() == request.invoke_ns;
+        if (!first || line.who != client || at == std::string::npos) continue;
+        one.words = line.words.substr(at);
+        break;
+      }
+    }
+    matchers.push_back(std::move(one));
+  }
+  return matchers;
+}
+
+bool is_among(const std::vector<TraceLine>& lines, const TraceLine& line) {
+  return std::ranges::any_of(lines, [&](const TraceLine& one) {
+    return one.event == line.event && one.who == line.who && one.words == line.words;
+  });
+}
+
+bool mentions_request(const std::vector<RequestMatcher>& matchers, const TraceLine& line) {
+  const int64_t at_ns = line.at.time_since_epoch().count();
+  return std::any_of(matchers.begin(), matchers.end(), [&](const RequestMatcher& one) {
+    if (one.event != 0) return line.event == one.event;
+    return is_among(one.own_lines, line) ||
+           (at_ns >= one.from_ns && at_ns <= one.to_ns && has_words(line.text(), one.words));
+  });
+}
+
+// Some names are padded to the longest that a port allows.
+std::string without_padding(std::string text) {
+  for (size_t at = 0; (at = text.find("________", at)) != text.npos; at += 4) {
+    text.replace(at, text.find_first_not_of('_', at) - at, "_..._");
+  }
+  return text;
+}
+
+// A port stands between its client and the log, so many lines lie between a request and its answer.
+// Returns only these two, and what was committed with the request's words: meanwhile, in an entry
+// that the verdict names, or else next.
+std::string port_requests_text(const RunResult& result, const Story& story, bool wraps) {
+  constexpr size_t kLineCountMax = 24;
+  std::vector<RequestMatcher> matchers = request_matchers(result, story);
+  std::erase_if(matchers, [](const RequestMatcher& one) { return one.own_lines.empty(); });
+  std::vector<bool> was_committed(matchers.size());
+  std::vector<TraceLine> lines = story.lines();
+  std::erase_if(lines, [&](const TraceLine& line) {
+    bool is_shown = false;
+    for (size_t i = 0; i < matchers.size(); ++i) {
+      const std::vector<TraceLine>& own = matchers[i].own_lines;
+      is_shown |= is_among(own, line);
+      if (!is_commit(line) || line.at < own.front().at) continue;
+      if (!has_words(line.words, matchers[i].words)) continue;
+      is_shown |= line.at <= own.back().at || !was_committed[i] ||
+                  has_words(result.violation->message, line.entry_text());
+      was_committed[i] = true;
+    }
+    return !is_shown;
+  });
+  // A long pipeline is shown up to its wrong answer.
+  std::vector<TraceLine> shown;
+  size_t counts[2] = {};
+  for (auto line = lines.rbegin(); line != lines.rend(); ++line) {
+    if (++counts[is_commit(*line) ? 1 : 0] > kLineCountMax / 2 && lines.size() > kLineCountMax)
+      continue;
+    shown.insert(shown.begin(), *line)->words = without_padding(line->words);
+  }
+  if (shown.empty()) return {};
+  return fmt::format("\nRequests, their commands in the log, and answers{}:\n{}",
+                     lines.size() > kLineCountMax ? " (only the last)" : "",
+                     story_lines_text(result, story, shown, wraps));
+}
+
+bool is_election(const TraceLine& line) { return line.has_note(NoteKind::became_leader); }
+
+bool is_step_down(const TraceLine& line) {
+  return line.has_note(NoteKind::stepped_down_higher_term) ||
+         line.has_note(NoteKind::stepped_down_no_quorum) ||
+         line.has_note(NoteKind::stepped_down_slow_disk) ||
+         line.has_note(NoteKind::stepped_down_full_disk);
+}
+
+// Returns true if this trace line is a key event of the run, such as a crash or an election, and is
+// worth showing even if it is old.
+bool is_key_event(const std::vector<RequestMatcher>& matchers, const TraceLine& line) {
+  // A line is important if it reports a fault, a new phase of the run, a change of leader, or a
+  // request involved in the failure.
+  return line.who.kind == Who::kFault || line.who.kind == Who::kPhase || is_election(line) ||
+         is_step_down(line) || line.has_note(NoteKind::disk_error) ||
+         mentions_request(matchers, line);
+}
+
+// A fault may matter only through what it has kept from happening, so that no event follows from
+// it. If a run has few faults, and none is among the `causes`, adds them all.
+void add_silent_faults(const Story& story, std::vector<TraceLine>& causes) {
+  constexpr ptrdiff_t kFaultCountMax = 3;
+  if (std::ranges::any_of(causes, &TraceLine::is_fault) ||
+      std::ranges::count_if(story.lines(), &TraceLine::is_fault) > kFaultCountMax) {
+    return;
+  }
+  for (const TraceLine& line : story.lines()) {
+    if (!line.is_fault()) continue;
+    causes.insert(std::ranges::upper_bound(causes, line.event, {}, &TraceLine::event), line);
+  }
+}
+
+// Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
+// Two kinds of earlier lines are also kept: the last election before the fault, and the requests
+// that are involved in the violation.
+std::vector<TraceLine> from_first_fault(const std::vector<RequestMatcher>& matchers,
+                                        const std::vector<TraceLine>& lines) {
+  const auto fault = std::ranges::find_if(lines, &TraceLine::is_fault);
+  if (fault == lines.end()) return lines;
+  const auto elected = std::find_if(std::make_reverse_iterator(fault), lines.rend(), is_election);
+  std::vector<TraceLine> kept;
+  std::vector<TraceLine> effects;  // a fault is traced after what it does at once, such as a drill
+  for (auto line = lines.begin(); line != fault; ++line) {
+    const bool is_last_election = elected != lines.rend() && &*line == &*elected;
+    if (line->event == fault->event) {
+      effects.push_back(*line);
+    } else if (is_last_election || mentions_request(matchers, *line)) {
+      kept.push_back(*line);
+    }
+  }
+  kept.push_back(*fault);
+  kept.insert(kept.end(), effects.begin(), effects.end());
+  kept.insert(kept.end(), fault + 1, lines.end());
+  return kept;
+}
+
+// Replaces every number in the text with #. For example, "votes for n2 in term 7" becomes "votes
+// for n# in term #". This makes it easy to recognise lines that differ only in their numbers.
+std::string mask_numbers(std::string_view text) {
+  std::string shape;
+  for (const char c : text) {
+    const bool digit = c >= '0' && c <= '9';
+    if (!digit) shape += c;
+    if (digit && (shape.empty() || shape.back() != '#')) shape += '#';
+  }
+  return shape;
+}
+
+// Counts how often a host or client has done the same thing, so that `tallysim explain` can leave
+// out repetitions. The key is a pair: who did it, and the text that describes the action.
+using ActionCounts = std::map<std::pair<Who, std::string>, int>;
+// If a node does the same thing again and again, `explain` prints only this many lines about it.
+constexpr int kRepeatsShownMax = 2;
+
+// Returns true if this trace line can be hidden, because earlier lines have already shown the same
+// actions several times. `action_counts` counts how often each action has appeared, and is updated
+// here.
+bool is_repeat(const TraceLine& line, ActionCounts& action_counts) {
+  bool repeat = line.who.kind != Who::kFault;
+  // If a message has no effect, what matters is the message, which may be a refusal.
+  for (const Effect& action : line.effects.empty() ? Effects{{line.text()}} : line.effects) {
+    // Ignore numbers, so that "votes for n2" and "votes for n3" count as the same action.
+    repeat &= ++action_counts[{line.who, mask_numbers(action.text)}] > kRepeatsShownMax;
+  }
+  return repeat;
+}
+
+// Returns true if a trace line should be hidden because it has already been shown twice. The count
+// starts again after each fault or change of leadership. With `masks_numbers`, lines that do not
+// concern the failure are equal if only their numbers differ.
+bool is_repeated_line(const std::vector<RequestMatcher>& matchers, const TraceLine& line,
+                      bool masks_numbers, ActionCounts& action_counts) {
+  if (is_key_event({}, line)) action_counts.clear();
+  const bool is_about_failure = mentions_request(matchers, line);
+  // Count the lines about a request that caused the failure separately from all other lines.
+  // Otherwise, such a line could be hidden as a repeat of earlier, harmless lines with the same
+  // text.
+  const std::string text = is_about_failure ? "involved " + line.text()
+                           : masks_numbers  ? mask_numbers(line.text())
+                                            : line.text();
+  return ++action_counts[{line.who, text}] > kRepeatsShownMax;
+}
+
+// Replaces each series of repeated lines with one line such as "... 5 more like those above".
+// `is_repeated` decides which lines are repetitions. A single repeated line is kept, because
+// replacing it would save nothing.
+template <class IsRepeated>
+std::vector<TraceLine> collapse_repeats(const std::vector<TraceLine>& lines,
+                                        IsRepeated is_repeated) {
+  std::vector<TraceLine> kept;
+  size_t repeats = 0;
+  for (size_t i = 0; i < lines.size(); ++i) {
+    // Always show the last line, even if it repeats earlier ones, because it says how far the run
+    // got.
+    const bool last = i + 1 == lines.size();
+    if (is_repeated(lines[i]) && !last) {
+      ++repeats;
+      continue;
+    }
+    if (repeats > 0) kept.push_back(lines[i - 1]);
+    if (repeats > 1) {
+      kept.back().who = {};
+      kept.back().kind = TraceLine::kRepeats;
+      kept.back().effects.clear();
+      kept.back().count = repeats;
+    }
+    repeats = 0;
+    kept.push_back(lines[i]);
+  }
+  return kept;
+}
+
+// Decides which of the first `end` trace lines to keep when an explanation must be shortened.
+// Element i of the result is true if line i is kept.
+std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers,
+                                     const std::vector<TraceLine>& lines, size_t end) {
+  constexpr size_t kKeyEventsMax = 20;
+  constexpr size_t kRareBranchesMax = 3;
+  std::vector<bool> told(end);
+  size_t count = 0;
+  size_t rare_count = 0;
+  for (size_t i = end; i-- > 0;) {
+    // A rare branch of a foreign system is a likely cause, but may be taken very often.
+    if (lines[i].has_effect(Effect::kRareBranch)) {
+      told[i] = ++rare_count <= kRareBranchesMax;
+    }
+    if (!is_key_event(matchers, lines[i])) continue;
+    // Always show the requests involved in the failure. Show other events, such as faults and
+    // elections, only if they are among the 20 most recent.
+    told[i] = mentions_request(matchers, lines[i]) || ++count <= kKeyEventsMax;
+  }
+  return told;
+}
+
+// The end of a trace matters most, so we keep its last `line_count_max` lines. We also keep
+// important older lines, such as faults and elections. A note tells the user how many lines were
+// dropped.
+// REQUIRES: there are more than `line_count_max` lines.
+std::vector<TraceLine> last_lines(const std::vector<RequestMatcher>& matchers,
+                                  const std::vector<TraceLine>& lines, size_t line_count_max) {
+  const size_t begin = lines.size() - line_count_max;
+  const std::vector<bool> told = key_events_to_keep(matchers, lines, begin);
+  std::vector<TraceLine> kept;
+  for (size_t i = 0; i < begin; ++i) {
+    if (told[i]) kept.push_back(lines[i]);
+  }
+  if (kept.size() < begin) {
+    kept.push_back(
+        {.at = lines[begin].at, .kind = TraceLine::kOmission, .count = begin - kept.size()});
+  }
+  kept.insert(kept.end(), lines.begin() + static_cast<ptrdiff_t>(begin), lines.end());
+  return kept;
+}
+
+std::string heading_for(size_t causal_count, size_t relevant_count, size_t shown_count) {
+  return fmt::format(
+      "{} of the {} lines that led to the violation{}.\n", shown_count, causal_count,
+      shown_count < relevant_count ? fmt::format(" (--all shows {})", relevant_count) : "");
+}
+
+std::string noise_lines_text(const RunSpec& spec) {
+  std::string text;
+  for (const NoiseEvent& noise : spec.noise) text += wrapped("  network: ", noise_text(noise));
+  return text;
+}
+
+std::string broken_rule_text(const Violation& violation) {
+  const std::string name = failure_name(fingerprint(violation));
+  std::string text = wrapped("FAIL  ", name) + message_text(violation.message) +
+                     wrapped("  rule: ", description_of(violation.oracle).rule);
+  // `expect` and `known` need the exact words.
+  if (name.find(violation.clause) == name.npos)
+    text += wrapped("  fingerprint: ", fingerprint(violation));
+  return text;
+}
+
+}  // namespace
+
+bool checks_final_state(Oracle oracle) {
+  return oracle == Oracle::kLiveness || oracle == Oracle::kConvergence || oracle == Oracle::kHang;
+}
+
+std::vector<InvolvedRequest> involved_requests(const RunResult& result) {
+  const Violation& violation = *result.violation;
+  std::vector<InvolvedRequest> involved = violation.requests;
+  for (const size_t index : violation.operations) {
+    const Operation& operation = result.history[index];
+    // Unless the log shows why a counter's total is wrong, each of its increments is a suspect.
+    const bool match_all_increments =
+        violation.oracle == Oracle::kExactlyOnce && violation.operations.size() > 1;
+    involved.push_back({client_of_lane(operation.client), operation.invoke_ns, operation.return_ns,
+                        request_search_text(operation, match_all_increments)});
+  }
+  return involved;
+}
+
+int64_t violation_ns(const RunResult& result, const Story& story) {
+  // The "witness" check finds bad log entries only after the run has ended. The violation really
+  // happened earlier, when the bad entry was committed, so return that time.
+  const Story::NodeState* commit = commit_of_entry(result, story);
+  if (commit != nullptr && result.violation->oracle == Oracle::kWitness) {
+    return commit->at.time_since_epoch().count();
+  }
+  // A violation such as a stale read becomes visible only when all the client requests involved
+  // have ended. So return the end time of the last request.
+  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  // If the violation does not concern any client request, use the time at which the run ended,
+  // because a run stops at its first violation.
+  int64_t at_ns = involved.empty() ? result.sim_time.count() : 0;
+  for (const InvolvedRequest& request : involved) {
+    at_ns = std::max(at_ns, request.return_ns.value_or(request.invoke_ns));
+  }
+  return at_ns;
+}
+
+Outline outline_of(const Subject& subject, const RunResult& result, const Story& story,
+                   size_t line_count_max) {
+  Outline outline;
+  if (!result.violation) {
+    outline.lines = story.lines();
+    std::erase_if(outline.lines, [](const TraceLine& line) { return !is_key_event({}, line); });
+    return outline;
+  }
+  if (subject.outline != nullptr) return subject.outline(result, story, line_count_max);
+  const bool is_stall = checks_final_state(result.violation->oracle);
+  std::vector<TraceLine> sides;
+  if (!is_stall) sides = sides_of(*result.violation, story);
+  std::vector<uint64_t> roots = root_events(result, story);
+  for (const TraceLine& side : sides) roots.push_back(side.event);
+  std::vector<TraceLine> causal_lines = story.lines_leading_to(roots);
+  // Messages without an effect explain only why nothing happens.
+  if (!is_stall) std::erase_if(causal_lines, [](const TraceLine& line) { return line.is_idle(); });
+  add_silent_faults(story, causal_lines);
+  std::vector<RequestMatcher> matchers = request_matchers(result, story);
+  std::erase_if(causal_lines, [&](const TraceLine& line) {
+    return is_commit(line) && !mentions_request(matchers, line);
+  });
+  for (const TraceLine& side : sides) {
+    matchers.push_back({"", 0, 0, side.event});
+    // The trace need not have a line for this moment.
+    const auto later = std::ranges::upper_bound(causal_lines, side.event, {}, &TraceLine::event);
+    if (later == causal_lines.begin() || later[-1].event != side.event)
+      causal_lines.insert(later, side);
+  }
+  outline.lines = from_first_fault(matchers, causal_lines);
+  const size_t relevant_count = outline.lines.size();
+  outline.heading = heading_for(causal_lines.size(), relevant_count, relevant_count);
+  if (line_count_max == 0) return outline;
+  const auto collapsed = [&](bool masks_numbers) {
+    // The last steps show how the violation came about, however often they were seen before.
+    constexpr ptrdiff_t kLastLineCount = 10;
+    ActionCounts action_counts;
+    return collapse_repeats(outline.lines, [&](const TraceLine& line) {
+      if (is_stall) return is_repeat(line, action_counts);
+      const bool is_last = &outline.lines.back() - &line < kLastLineCount;
+      return is_repeated_line(matchers, line, masks_numbers && !is_last, action_counts);
+    });
+  };
+  std::vector<TraceLine> folded = collapsed(false);
+  outline.lines = folded.size() > line_count_max ? collapsed(true) : std::move(folded);
+  if (outline.lines.size() > line_count_max) {
+    outline.lines = last_lines(matchers, outline.lines, line_count_max);
+  }
+  outline.heading = heading_for(causal_lines.size(), relevant_count, outline.lines.size());
+  return outline;
+}
+
+std::string explain_text(const RunSpec& spec, const RunResult& result, const Story& story,
+                         size_t line_count_max) {
+  const bool wraps = line_count_max > 0;
+  const Outline outline = outline_of(spec.subject, result, story, line_count_max);
+  std::string text =
+      wrapped_lines(outline.heading) + node_names_text(story) + noise_lines_text(spec);
+  text += story_lines_text(result, story, outline.lines, wraps);
+  text += port_requests_text(result, story, wraps);
+  if (result.scene && !result.scene->stacks.empty()) {
+    const std::string stacks = stacks_text(result.scene->stacks, line_count_max == 0);
+    text += "\n" + (wraps ? wrapped_lines(stacks) : stacks);
+  }
+  return text + "\n" + broken_rule_text(*result.violation);
+}
+
+std::string short_story_text(const RunSpec& spec, const RunResult& result, const Story& story) {
+  constexpr size_t kShortCountMax = 20;
+  const Outline outline = outline_of(spec.subject, result, story, kShortCountMax);
+  return node_names_text(story) + noise_lines_text(spec) +
+         story_lines_text(result, story, outline.lines, /*wraps=*/true) + crash_frames_text(result);
+}
+
+}  // namespace tally::sim

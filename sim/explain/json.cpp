@@ -1,0 +1,45 @@
+#include "sim/explain/json.h"
+
+#include <utility>
+
+#include "core/check.h"
+#include "core/text.h"
+
+namespace tally::sim {
+
+Json::Json(std::string_view text) : text_(json_string(text)) {}
+
+Json Json::verbatim(std::string text) {
+  Json value;
+  value.text_ = std::move(text);
+  return value;
+}
+
+Json Json::object(Fields fields) { return std::move(verbatim("{}").add(fields)); }
+
+Json Json::array(std::initializer_list<Json> items) {
+  Json all = verbatim("[]");
+  for (const Json& item : items) all.push(item);
+  return all;
+}
+
+Json& Json::add(std::string_view key, const Json& value) {
+  return insert_before('}', json_string(key) + ":" + value.text_);
+}
+
+Json& Json::add(Fields fields) {
+  for (const Field& field : fields) add(field.key, field.value);
+  return *this;
+}
+
+Json& Json::push(const Json& item) { return insert_before(']', item.text_); }
+
+Json& Json::insert_before(char bracket, std::string_view text) {
+  CHECK(text_.back() == bracket);
+  text_.pop_back();
+  if (text_.size() > 1) text_ += ',';
+  text_.append(text).push_back(bracket);
+  return *this;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,101 @@
+#include "sim/explain/layout.h"
+
+#include <algorithm>
+
+#include "core/text.h"
+
+namespace tally::sim {
+namespace {
+
+bool begins_character(char byte) { return (byte & 0xc0) != 0x80; }
+
+// Returns how many bytes fit. Most characters from U+3000 on take two columns.
+size_t bytes_of_columns(std::string_view text, size_t count) {
+  size_t size = 0;
+  for (size_t used = 0; size < text.size(); ++size) {
+    if (begins_character(text[size]))
+      used += static_cast<unsigned char>(text[size]) >= 0xe3 ? 2U : 1U;
+    if (used > count) break;
+  }
+  return size;
+}
+
+std::string wrapped_at(std::string_view prefix, std::string_view raw, size_t indent) {
+  const std::string clean = printable(raw);
+  std::string_view text = clean;
+  std::string lines(prefix);
+  auto used = static_cast<size_t>(std::ranges::count_if(prefix, begins_character));
+  for (;; used = std::min(indent, kColumnCountMax / 2), lines.append(used, ' ')) {
+    size_t end = bytes_of_columns(text, kColumnCountMax - std::min(used, kColumnCountMax - 1));
+    if (end == text.size()) return lines.append(text) + "\n";
+    if (const size_t gap = text.rfind(' ', end); gap != text.npos && gap > 0) {
+      end = gap;
+    } else if (text.starts_with('/')) {
+      end = std::min(text.find(' '), text.size());
+    }
+    lines.append(text.substr(0, end)).push_back('\n');
+    text.remove_prefix(std::min(text.find_first_not_of(' ', end), text.size()));
+    if (text.empty()) return lines;
+  }
+}
+
+// Such as "client 3's get k0 → 1 (5 to 7 ms)", or "client 3 seq 1 (get -> 1, [5, 7])".
+bool begins_request(std::string_view text) {
+  constexpr std::string_view kClient = "client ";
+  if (!text.starts_with(kClient)) return false;
+  text.remove_prefix(std::min(text.find_first_not_of("0123456789", kClient.size()), text.size()));
+  return text.starts_with(" seq ") || (text.starts_with("'s ") && text.find(" ms)") != text.npos);
+}
+
+bool begins_line(std::string_view next) {
+  constexpr std::string_view kBeginnings[] = {"Its ",    "It says: ",  "The file admits ", "| ",
+                                              "[needs ", "[may need ", "[does not need "};
+  if (begins_request(next)) return true;
+  if (next.starts_with('T')) {  // a transaction of a cycle, or one of its edges
+    const std::string_view rest =
+        next.substr(std::min(next.find_first_not_of("0123456789", 1), next.size()));
+    if (rest.starts_with(" is ") || rest.starts_with(" comes before ")) return true;
+  }
+  return std::ranges::any_of(kBeginnings, [&](auto one) { return next.starts_with(one); });
+}
+
+}  // namespace
+
+std::string wrapped(std::string_view prefix, std::string_view text) {
+  const auto indent = static_cast<size_t>(std::ranges::count_if(prefix, begins_character));
+  return wrapped_at(prefix, text, prefix.empty() ? 2 : indent);
+}
+
+std::string wrapped_lines(std::string_view text) {
+  std::string lines;
+  while (!text.empty()) {
+    const std::string_view line = text.substr(0, text.find('\n'));
+    const size_t indent = std::min({line.find_first_not_of(' '), line.size(), kColumnCountMax / 2});
+    lines += wrapped_at(line.substr(0, indent), line.substr(indent), indent + 2);
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+  }
+  return lines;
+}
+
+std::vector<std::string> message_lines(std::string_view message) {
+  std::vector<std::string> lines(1);
+  for (size_t at = 0; at < message.size(); ++at) {
+    if (message[at] == '\n' || (message[at] == ' ' && !lines.back().ends_with(" is") &&
+                                begins_line(message.substr(at + 1)))) {
+      lines.emplace_back();
+    } else if (message[at] != ' ' || !lines.back().empty()) {
+      lines.back() += message[at];
+    }
+  }
+  std::erase(lines, "");
+  return lines;
+}
+
+std::string message_text(std::string_view message) {
+  std::string text;
+  for (const std::string& line : message_lines(message))
+    text += wrapped_lines((text.empty() ? "  " : "    ") + line);
+  return text;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,113 @@
+#include "sim/explain/plain_words.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <span>
+
+namespace tally::sim {
+namespace {
+
+struct PlainWords {
+  std::string_view name, words;
+};
+
+// The others need only spaces.
+constexpr PlainWords kFaultWords[] = {
+    {"isolate_leader", "isolated leader"},
+    {"one_way", "one-way partition"},
+    {"bridge", "bridged partition"},
+    {"ring", "ring partition"},
+    {"flap", "flapping link"},
+    {"crash", "power loss"},
+    {"crash_all", "power loss of all nodes"},
+    {"crash_point", "power loss during disk I/O"},
+    {"reset_links", "connection reset"},
+    {"disk_stall", "stalled disk"},
+    {"sync_fails", "failed fsync"},
+    {"disk_full", "full disk"},
+    {"wipe", "wiped disk"},
+    {"transfer", "leadership transfer"},
+    {"take_snapshot", "forced snapshot"},
+    {"lost_write", "disk that ignores fsync"},
+    {"old_copy", "old copy of a disk"},
+    {"change_members", "membership change"},
+    {"stop", "graceful stop"},
+    {"no_descriptors", "no file descriptors"},
+    {"reset_clients", "client connection reset"},
+    {"move_address", "new address"},
+    {"unsafe_recover", "unsafe recovery"},
+    {"stall_threads", "stalled thread"},
+    {"messages", "message filter"},
+    {"cut_file", "truncated file"},
+    {"idle", "idle clients"},
+    {"ask", "aimed request"},
+    {"delay_threads", "thread delay"},
+    {"busy", "busy computer"},
+    {"slow_loopback", "slow loopback"},
+    {"write_lost", "unsynced write lost"},
+    {"write_torn", "torn write"},
+    {"name_lost", "unsynced file name lost"},
+};
+
+constexpr PlainWords kExcuseWords[] = {
+    {"damage_spares_quorum", "a disk was not damaged, so that a quorum of intact disks remains"},
+    {"last_batch_lost", "a damaged last batch looked like a torn write, and was lost"},
+    {"last_batch_given_back", "damage to a last batch was undone, as no quorum had its entries"},
+    {"batch_and_markers_given_back",
+     "damage that had erased a log's end without a trace was undone"},
+    {"last_trace_kept", "a file was spared, as the only evidence of a lost file"},
+    {"node_file_restored", "the operator restored a damaged NODE file"},
+    {"log_moved_away", "the operator moved a damaged log away"},
+    {"exposed_node_exits", "a server whose disk lacked writes exited, and was restarted"},
+    {"founder_turned_away", "a founding server was refused, and exited"},
+    {"refusal_overruled", "the operator restarted a server that had been refused"},
+    {"commands_interrupted", "tallyctl was interrupted when the faults ended"},
+    {"old_copy_withdrawn", "a start from an old backup was undone, as no peer could detect it"},
+    {"lost_write_declined", "a disk did not lie about an fsync, as no quorum had the write"},
+    {"no_electable_leader", "no healed node could win an election"},
+    {"forgotten_vote_waits", "a node that had lost its vote had to wait for other nodes"},
+    {"stranded_node", "a node could not be repaired without other nodes"},
+    {"further_node_healed", "a further node was healed, so that the cluster could recover"},
+    {"backlog", "the nodes got more time to work off a backlog"},
+    {"late_transfer", "the nodes got more time after a late leadership transfer"},
+    {"safety_phase_extended", "the clients had almost no answers, and got more time"},
+    {"unheard_candidacy", "a node could vote again in a term that only it had known"},
+    {"transfer_to_damaged_node", "a leadership transfer went to a node that had lost data"},
+    {"follower_stands_in", "a follower stood in as Sentinel's master"},
+    {"former_master_closes", "a former master closed a Redis connection"},
+    {"redirecting_server_closes", "a server that does not forward closed a Redis connection"},
+    {"client_runs_out_of_time", "a busy or misdirected client ran out of time"},
+    {"turns_not_judged", "fairness was not checked, as a queue was too short"},
+    {"foreign_leader_in_status", "tallyctl named the leader of a foreign cluster"},
+    {"unknown_in_planned_run", "an increment had an unknown outcome during a planned change"},
+};
+
+std::string words_in(std::span<const PlainWords> table, std::string_view name) {
+  const auto found = std::ranges::find(table, name, &PlainWords::name);
+  std::string words(found != table.end() ? found->words : name);
+  std::ranges::replace(words, '_', ' ');
+  return words;
+}
+
+}  // namespace
+
+std::string failure_name(std::string_view fingerprint) {
+  constexpr std::string_view kNoOrder = "no order explains what clients saw";
+  const size_t colon = fingerprint.find(": ");
+  if (colon == fingerprint.npos) return std::string(fingerprint);
+  std::string_view clause = fingerprint.substr(colon + 2);
+  if (clause.starts_with(fmt::format("{}: ", kNoOrder))) clause.remove_prefix(kNoOrder.size() + 2);
+  return fmt::format("{} ({})", clause, fingerprint.substr(0, colon));
+}
+
+std::string fault_words(std::string_view name) { return words_in(kFaultWords, name); }
+
+std::string seen_words(std::string_view name) {
+  constexpr std::string_view kFault = "fault_";
+  return name.starts_with(kFault) ? fault_words(name.substr(kFault.size())) : words_in({}, name);
+}
+
+std::string excuse_words(std::string_view reason) { return words_in(kExcuseWords, reason); }
+
+}  // namespace tally::sim
