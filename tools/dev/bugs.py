@@ -20,20 +20,18 @@ client, entry and term that the violation names, and the requests of these clien
 With --stories, no seeds are swept. Instead, each scenario in scenarios/ runs once with every bug
 that it claims to catch, and must fail each time.
 
-The patches are applied to a copy of the source tree in build/bugs, never to the source tree itself.
-Builds of the copy are incremental, so only a few files are compiled for each bug. The program with
-each bug is kept in build/bugs/bin, and is built again only if the source code or the patch has
-changed. A patch that no longer applies or no longer compiles counts as a failure, just like a bug
-that is not caught.
+The patches never change the source tree: variants.py compiles patched copies of its files, and
+links them with the objects of build/release. So edit no sources meanwhile. The program with each
+bug is kept in build/bugs/bin. A patch that no longer applies or no longer compiles counts as a
+failure, just like a bug that is not caught.
 
-The exit code is 0 if all bugs were caught, 1 if not, 2 for a usage error, and 3 if the copy does
-not build even without a bug.
+The exit code is 0 if all bugs were caught, 1 if not, and 2 for a usage error.
 """
 
 import argparse
+import concurrent.futures
 import contextlib
 import fcntl
-import hashlib
 import json
 import os
 import pathlib
@@ -43,18 +41,14 @@ import shutil
 import statistics
 import subprocess
 import sys
+import tempfile
+
+from variants import Build, Failed
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 BUGS = TOP / "tests" / "bugs"
 WORK = TOP / "build" / "bugs"
-TREE = WORK / "tree"
-# The copy of the source tree uses the same build directory name as the original, build/release. The
-# relative paths are then the same, so ccache can reuse the original's object files.
-BUILD = TREE / "build" / "release"
-NOT_COPIED = {"build", ".git", "__pycache__"}
-# tallysim is built from these files and folders.
-SOURCES = ("CMakeLists.txt", "CMakePresets.json", "core", "storage", "net", "sim", "scenarios",
-           "tools", "lib", "bench", "packaging")
+BUILD = TOP / "build" / "release"
 # The bugs that --smoke selects. Each is inserted into the code on purpose, to check that it is
 # detected. `./dev check` tests only these bugs, and `./dev check --full` tests all of them.
 SMOKE = ("reply-on-append", "no-log-check-in-vote", "prev-term-unchecked",
@@ -62,46 +56,11 @@ SMOKE = ("reply-on-append", "no-log-check-in-vote", "prev-term-unchecked",
          "retry-without-dedup", "timer-not-randomised", "clock-in-apply")
 
 
-class Failed(Exception):
-    """Raised if a bug could not be tested. The message is reported in place of a result."""
-
-
 def say(text):
     print(text, file=sys.stderr, flush=True)
 
 
-# ---- The copied tree ----------------------------------------------------------------------------
-
-
-def files_below(top):
-    for directory, folders, names in os.walk(top):
-        folders[:] = sorted(set(folders) - NOT_COPIED)
-        for name in names:
-            yield (pathlib.Path(directory) / name).relative_to(top)
-
-
-def same_content(a, b):
-    return (b.is_file() and a.stat().st_size == b.stat().st_size
-            and a.read_bytes() == b.read_bytes())
-
-
-def copy_tree():
-    """Synchronises TREE with the source tree.
-
-    Only files that differ are written, so that unchanged files are not compiled again.
-    """
-    TREE.mkdir(parents=True, exist_ok=True)
-    wanted = set(files_below(TOP))
-    for extra in set(files_below(TREE)) - wanted:
-        (TREE / extra).unlink()
-    for name in sorted(wanted):
-        source, target = TOP / name, TREE / name
-        if not same_content(source, target):
-            target.parent.mkdir(parents=True, exist_ok=True)
-            # The copy gets the current time as its modification time. This makes it newer than all
-            # object files, so the build compiles it again.
-            shutil.copyfile(source, target)
-            shutil.copymode(source, target)
+# ---- Planting ------------------------------------------------------------------------------------
 
 
 def run(command, **options):
@@ -109,82 +68,50 @@ def run(command, **options):
                           stderr=subprocess.STDOUT, text=True, **options)
 
 
-def build_tallysim(commit, jobs, apart=(), more=()):
-    """The files in `apart` are compiled by themselves, so that changing them costs little."""
-    environment = dict(os.environ, CCACHE_BASEDIR=str(TREE), CCACHE_ABSSTDERR="1")
-    # The default linker takes nearly as long as the compiler does for a changed file.
-    linker = next((f"-fuse-ld={name}" for name in ("lld", "gold") if shutil.which(f"ld.{name}")),
-                  "")
-    for command in (["cmake", "--preset", "release", "-DTALLY_TESTS=OFF",
-                     f"-DCMAKE_EXE_LINKER_FLAGS={linker}",
-                     f"-DTALLY_COMMIT={commit}", f"-DTALLY_APART={';'.join(sorted(apart))}"],
-                    ["ninja", "-C", str(BUILD), "-j", str(jobs), "--quiet", "tallysim", *more]):
-        done = run(command, cwd=TREE, env=environment)
-        if done.returncode != 0:
-            raise Failed(f"does not build:\n{done.stdout.rstrip()}")
-    return BUILD / "bin" / "tallysim"
-
-
 def files_of(patch):
     return set(re.findall(r"(?m)^(?:---|\+\+\+) [ab]/(\S+)", patch.read_text(encoding="utf-8")))
 
 
-@contextlib.contextmanager
-def planted(patch):
-    """Keeps the patch applied to the copied tree for the duration of a `with` block."""
-    before = {TREE / name: (TREE / name).read_bytes() if (TREE / name).exists() else None
-              for name in sorted(files_of(patch))}
-    command = ["patch", "-p1", "--batch", "--forward", "--fuzz=1", "--no-backup-if-mismatch",
-               "--reject-file=-", "--directory", str(TREE), "--input", str(patch)]
-    trial = run(command + ["--dry-run"])
-    if trial.returncode != 0:
-        raise Failed(f"no longer applies:\n{trial.stdout.rstrip()}")
-    try:
-        run(command, check=True)
-        yield
-    finally:
-        for file, content in before.items():
-            if content is not None:
-                # Restore the file. This also updates its modification time, so the next build
-                # compiles it again.
-                file.write_bytes(content)
-            elif file.exists():
-                file.unlink()
+def patched_files(patch):
+    """Returns the texts of the files that the patch changes, by their names."""
+    with tempfile.TemporaryDirectory() as directory:
+        copies = {name: pathlib.Path(directory, name) for name in files_of(patch)}
+        for name, copy in copies.items():
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            if (TOP / name).exists():
+                shutil.copyfile(TOP / name, copy)
+        done = run(["patch", "-p1", "--batch", "--forward", "--fuzz=1", "--reject-file=-",
+                    "--directory", directory, "--input", str(patch)])
+        if done.returncode != 0:
+            raise Failed(f"no longer applies:\n{done.stdout.rstrip()}")
+        return {name: copy.read_text(encoding="utf-8") for name, copy in copies.items()}
 
 
-def source_hash():
-    """Returns a hash of everything from which tallysim is built."""
-    whole = hashlib.sha256()
-    for name in sorted(files_below(TREE)):
-        if name.parts[0] in SOURCES:
-            whole.update(f"{name}\0".encode())
-            whole.update(hashlib.sha256((TREE / name).read_bytes()).digest())
-    return whole.hexdigest()
-
-
-def program_with(bug, arguments):
-    """Returns the path of tallysim with this bug. Builds it unless an earlier call has done so.
+def program_with(bug, build, jobs):
+    """Builds tallysim with this bug, and returns its path.
 
     The program is kept, so that the seeds that have revealed the bug can be repeated later.
     """
+    changes = patched_files(bug.patch) | build.commit_change(f"planted-{bug.name}")
     program = WORK / "bin" / f"tallysim-{bug.name}"
-    more = ["tallyd"] if "--cluster" in bug.arguments else []
-    if more:  # tallysim finds them in its own folder
+    if "--cluster" in bug.arguments:  # tallysim finds tallyd in its own folder
         program = WORK / "bin" / bug.name / "tallysim"
-    built_from = program.with_name(program.name + ".sha256")
-    wanted = hashlib.sha256(arguments.source.encode() + bug.patch.read_bytes()).hexdigest()
-    if program.exists() and built_from.exists() and built_from.read_text() == wanted:
-        return program
-    with planted(bug.patch):
-        built = build_tallysim(f"planted-{bug.name}", arguments.jobs, arguments.apart, more)
-    program.parent.mkdir(parents=True, exist_ok=True)
-    built_from.unlink(missing_ok=True)
-    program.unlink(missing_ok=True)
-    shutil.copy2(built, program)
-    for name in more:
-        shutil.copy2(built.with_name(name), program.with_name(name))
-    built_from.write_text(wanted)
+        build.make_variant("tallyd", changes, program.with_name("tallyd"), jobs)
+    build.make_variant("tallysim", changes, program, jobs)
     return program
+
+
+def planted(names, jobs):
+    """Yields each bug with the Future of its program.
+
+    Most bugs change one unit, so several are built at once. No build runs beside a sweep.
+    """
+    build = Build(TOP, BUILD)
+    for at in range(0, len(names), jobs):
+        some = [Bug(BUGS / f"{name}.patch") for name in names[at:at + jobs]]
+        with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
+            programs = [pool.submit(program_with, bug, build, jobs // len(some)) for bug in some]
+        yield from zip(some, programs)
 
 
 # ---- Testing one bug ----------------------------------------------------------------------------
@@ -348,12 +275,12 @@ def median_of(shrunk):
     return middle
 
 
-def measure(bug, arguments):
+def measure(bug, built, arguments):
     report = {"bug": bug.name, "caught": False, "oracle": None, "seeds": 0, "cpu_ns": 0,
               "replay": None, "shrunk": None}
     try:
         bug.check_header()
-        program = program_with(bug, arguments)
+        program = built.result()
         first, last = arguments.seeds
         span = last - first + 1
         catches = [catch(program, bug, first + i * span, last + i * span, arguments.jobs,
@@ -394,11 +321,11 @@ def scenarios_by_bug(program):
     return scenarios
 
 
-def run_scenarios(bug, names, arguments):
+def run_scenarios(bug, built, names):
     """Runs all scenarios that claim to catch this bug. Returns one report per scenario."""
     reports = [{"bug": bug.name, "story": name, "caught": False, "oracle": None} for name in names]
     try:
-        program = program_with(bug, arguments)
+        program = built.result()
         for report in reports:
             line = call([program, "run", "--scenario", report["story"], "--json"])[-1]
             report["caught"] = line["verdict"] == "violation"
@@ -486,26 +413,18 @@ def main():
     WORK.mkdir(parents=True, exist_ok=True)
     with open(WORK / "lock", "w", encoding="ascii") as lock:
         # Only one instance of this script may run at a time, because all instances use the same
-        # copy of the source tree.
+        # folder.
         fcntl.flock(lock, fcntl.LOCK_EX)
-        copy_tree()
-        arguments.source = source_hash()
-        # Taking a file out of its unit pays only if several bugs change it.
-        files = [file for name in arguments.names for file in files_of(BUGS / f"{name}.patch")]
-        arguments.apart = {file for file in files if files.count(file) > 1}
-        try:
-            build_tallysim("planted-none", arguments.jobs, arguments.apart)
-        except Failed as failed:
-            say(f"bugs: the copy without any bug {failed}")
-            return 3
         if arguments.stories:
             scenarios = scenarios_by_bug(BUILD / "bin" / "tallysim")
-            reports = (report for name in arguments.names if name in scenarios for report in
-                       run_scenarios(Bug(BUGS / f"{name}.patch"), scenarios[name], arguments))
+            names = [name for name in arguments.names if name in scenarios]
+            reports = (report for bug, built in planted(names, arguments.jobs)
+                       for report in run_scenarios(bug, built, scenarios[bug.name]))
         else:
             if not arguments.json:
                 print_header()
-            reports = (measure(Bug(BUGS / f"{name}.patch"), arguments) for name in arguments.names)
+            reports = (measure(bug, built, arguments)
+                       for bug, built in planted(arguments.names, arguments.jobs))
         count, caught, cpu_times = 0, 0, []
         for report in reports:
             count += 1

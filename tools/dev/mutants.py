@@ -2,8 +2,7 @@
 """Adds small defects to the history checker, one at a time. The checker's tests must notice each.
 
 This is mutation testing. The defects are listed in tests/checker/mutants.txt, and each of them
-changes a single line. They are applied to a copy of the source tree in build/mutants. Builds of the
-copy are incremental, so only a few files are compiled for each defect.
+changes a single line. variants.py builds the tests with each defect, in build/mutants.
 
 The following cases count as failures:
 - No test notices the defect.
@@ -27,6 +26,7 @@ import bugs
 import mutants_raft
 
 LIST = bugs.TOP / "tests" / "checker" / "mutants.txt"
+PROGRAM = "checker_tests"
 TESTS = "*Checker*:ValidateHistory*:VerifyLinearization*"
 TIMEOUT_S = 300
 
@@ -58,22 +58,11 @@ def read_list():
     return [Mutant(block) for block in blocks if block]
 
 
-def build(jobs):
-    apart = ";".join(sorted({str(mutant.file) for mutant in read_list()}))
-    environment = dict(os.environ, CCACHE_BASEDIR=str(bugs.TREE), CCACHE_ABSSTDERR="1")
-    for command in (["cmake", "--preset", "release", "-DTALLY_TESTS=ON",
-                     "-DTALLY_COMMIT=planted-defect", f"-DTALLY_APART={apart}"],
-                    ["ninja", "-C", str(bugs.BUILD), "-j", str(jobs), "--quiet", "sim_tests"]):
-        done = bugs.run(command, cwd=bugs.TREE, env=environment)
-        if done.returncode != 0:
-            raise bugs.Failed(f"does not build:\n{done.stdout.rstrip()}")
-
-
-def failing_test():
+def failing_test(program):
     """Runs the tests. Returns the name of the first test that fails, or None if all pass."""
     try:
-        done = bugs.run([str(bugs.BUILD / "bin" / "sim_tests"), f"--gtest_filter={TESTS}",
-                         "--gtest_fail_fast"], cwd=bugs.TREE, timeout=TIMEOUT_S)
+        done = bugs.run([program, f"--gtest_filter={TESTS}", "--gtest_fail_fast"],
+                        timeout=TIMEOUT_S)
     except subprocess.TimeoutExpired:
         return f"a timeout after {TIMEOUT_S} s"
     if done.returncode == 0:
@@ -83,27 +72,23 @@ def failing_test():
     return names[-1] if names else f"exit code {done.returncode}"
 
 
-def judge(mutant, jobs):
+def judge(mutant, build, jobs):
     """Tests one defect.
 
     Returns a tuple: whether the result was as expected, and a text that says what happened.
     """
-    file = bugs.TREE / mutant.file
-    before = file.read_bytes()
-    text = before.decode("utf-8")
+    text = (bugs.TOP / mutant.file).read_text(encoding="utf-8")
     lines = [i for i, line in enumerate(text.split("\n")) if line.strip() == mutant.old]
     if len(lines) != 1:
         return False, f"NOT PLANTED: {len(lines)} lines match \"{mutant.old}\", expected 1"
     planted = text.split("\n")
     planted[lines[0]] = mutant.new
     try:
-        file.write_text("\n".join(planted), encoding="utf-8")
-        build(jobs)
-        noticed = failing_test()
+        program = bugs.WORK / "bin" / PROGRAM
+        build.make_variant(PROGRAM, {mutant.file: "\n".join(planted)}, program, jobs)
+        noticed = failing_test(program)
     except bugs.Failed as failed:
         return False, str(failed)
-    finally:
-        file.write_bytes(before)
     if noticed:
         return mutant.reason is None, f"noticed by {noticed}"
     return mutant.reason is not None, f"survives: {mutant.reason or 'NO TEST NOTICES'}"
@@ -111,8 +96,6 @@ def judge(mutant, jobs):
 
 def main():
     bugs.WORK = bugs.TOP / "build" / "mutants"
-    bugs.TREE = bugs.WORK / "tree"
-    bugs.BUILD = bugs.TREE / "build" / "release"
     if "--raft" in sys.argv:
         return mutants_raft.main([word for word in sys.argv[1:] if word != "--raft"])
     parser = argparse.ArgumentParser(prog="dev mutants", description=__doc__.split("\n\n")[0],
@@ -127,22 +110,17 @@ def main():
     bugs.WORK.mkdir(parents=True, exist_ok=True)
     with open(bugs.WORK / "lock", "w", encoding="ascii") as lock:
         # Only one instance of this script may run at a time, because all instances use the same
-        # copy of the source tree.
+        # folder.
         fcntl.flock(lock, fcntl.LOCK_EX)
-        bugs.copy_tree()
-        try:
-            build(arguments.jobs)
-        except bugs.Failed as failed:
-            bugs.say(f"mutants: the copy without any defect {failed}")
-            return 3
-        if noticed := failing_test():
+        build = bugs.Build(bugs.TOP, bugs.BUILD)
+        if noticed := failing_test(bugs.BUILD / "bin" / PROGRAM):
             bugs.say(f"mutants: the tests fail even without a defect: {noticed}")
             return 3
         mutants = [one for one in read_list()
                    if any(text in str(one) for text in arguments.only or [""])]
         expected_count = 0
         for mutant in mutants:
-            expected, text = judge(mutant, arguments.jobs)
+            expected, text = judge(mutant, build, arguments.jobs)
             expected_count += expected
             print(f"{'ok ' if expected else 'BAD'} {mutant}\n      {text}", flush=True)
         print(f"{expected_count} of {len(mutants)} as expected")

@@ -1,6 +1,6 @@
 """Draws mechanical mutants of Tally's conditions, and reports which of them a sweep catches.
 
-All mutants are built into one tallysim, in a copy of the source tree. TALLY_MUTANT=NAME switches
+All mutants are built into one tallysim, with variants.py. TALLY_MUTANT=NAME switches
 one of them on.
 
 A first sweep without a mutant finds the seeds that fit into the CPU time. It also counts, for each
@@ -8,7 +8,7 @@ block of seeds, which mutants would give an operand another value. In all other 
 runs are those of the first sweep, so they are not repeated, but their CPU time counts.
 
 The exit code is 0 if all mutants were judged, whether or not they were caught, 2 for a usage error,
-and 3 if the copy does not build or fails without a mutant.
+and 3 if that program does not build or fails without a mutant.
 """
 
 import argparse
@@ -20,7 +20,6 @@ import json
 import math
 import os
 import pathlib
-import shutil
 import struct
 import subprocess
 import sys
@@ -31,6 +30,7 @@ from typing import Any
 import bugs
 import mutants_draw
 from mutants_draw import Mutant
+from variants import Build
 
 # Ten consecutive seeds have the default mix of the node level and the server level.
 BLOCK_SEEDS = 10
@@ -59,28 +59,20 @@ def show_progress(text: str) -> None:
 # ---- Building -----------------------------------------------------------------------------------
 
 
-def program_with(mutants: list[Mutant], source: str, jobs: int) -> pathlib.Path:
+def program_with(mutants: list[Mutant], build: Build, jobs: int) -> pathlib.Path:
     """Returns a tallysim with these mutants. Builds it unless the last one has them all."""
     program = bugs.WORK / "bin" / "tallysim"
     contents = program.with_suffix(".txt")
-    wanted = [source, *(one.name for one in mutants)]
+    wanted = [build.sources_id(), *(one.name for one in mutants)]
     if program.exists() and contents.exists() and set(wanted) <= set(contents.read_text().split()):
         return program
     files = sorted({one.file for one in mutants})
     show_progress(f"building tallysim with {len(mutants)} mutants in {len(files)} files")
-    for file in files:
-        path = bugs.TREE / file
-        path.write_text(mutants_draw.rewrite(path.read_text(encoding="utf-8"),
-                                             [one for one in mutants if one.file == file]),
-                        encoding="utf-8")
-    with open(bugs.TREE / "CMakeLists.txt", "a", encoding="utf-8") as cmake:
-        # The compiler rightly warns about what some mutants do.
-        cmake.write(f"set_property(SOURCE {' '.join(files)} APPEND PROPERTY COMPILE_OPTIONS -w)\n")
-    built = bugs.build_tallysim("mutants", jobs, files)
-    program.parent.mkdir(exist_ok=True)
+    changes = {file: mutants_draw.rewrite((bugs.TOP / file).read_text(encoding="utf-8"),
+                                          [one for one in mutants if one.file == file])
+               for file in files}
     contents.unlink(missing_ok=True)
-    program.unlink(missing_ok=True)
-    shutil.copy2(built, program)
+    build.make_variant("tallysim", changes | build.commit_change("mutants"), program, jobs)
     contents.write_text("\n".join(wanted) + "\n")
     return program
 
@@ -160,15 +152,16 @@ def judge(program: pathlib.Path, mutant: Mutant, clean: list[Block], seconds: fl
 
 def judge_all(mutants: list[Mutant], arguments: argparse.Namespace) -> Iterator[Report]:
     """Yields a report for each mutant. Takes those of an earlier call if it measured the same."""
-    source = bugs.source_hash()
-    stored = bugs.WORK / "results" / f"{source[:16]}-{arguments.first_seed}-{arguments.seconds:g}"
+    build = Build(bugs.TOP, bugs.BUILD)
+    source = build.sources_id()
+    stored = bugs.WORK / "results" / f"{source}-{arguments.first_seed}-{arguments.seconds:g}"
     stored.mkdir(parents=True, exist_ok=True)
     missing = [one for one in mutants if arguments.only or not (stored / one.name).exists()]
     yield from (json.loads((stored / one.name).read_text())
                 for one in mutants if one not in missing)
     if not missing:
         return
-    program = program_with(mutants, source, arguments.jobs)
+    program = program_with(mutants, build, arguments.jobs)
     clean = sweep_clean(program, [one.name for one in missing], arguments.first_seed,
                         arguments.seconds)
 
@@ -219,7 +212,7 @@ def print_summary(reports: list[Report]) -> None:
 
 
 def choose(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> list[Mutant]:
-    conditions = mutants_draw.all_mutants(bugs.TREE)
+    conditions = mutants_draw.all_mutants(bugs.TOP)
     if arguments.only:
         known = {one.name: one for mutants in conditions for one in mutants}
         for name in arguments.only:
@@ -257,8 +250,7 @@ def main(words: list[str]) -> int:
         parser.error("--jobs and --seconds must be above 0, and --first-seed at least 0")
     bugs.WORK.mkdir(parents=True, exist_ok=True)
     with open(bugs.WORK / "lock", "w", encoding="ascii") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # all instances use the same copy of the source tree
-        bugs.copy_tree()
+        fcntl.flock(lock, fcntl.LOCK_EX)  # all instances use the same folder
         mutants = choose(parser, arguments)
         if arguments.list:
             for one in mutants:
