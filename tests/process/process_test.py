@@ -527,7 +527,7 @@ class PowerLoss(unittest.TestCase):
     def test_only_ext4_syncs_the_name_with_the_file(self):
         steps = "rm f; sync; printf new > f; sync f"
         self.assertEqual(self.outcomes(steps, boots=12), {"new"})
-        self.assertEqual(self.outcomes(steps, "harsh=1", boots=12), {"new", "missing"})
+        self.assertEqual(self.outcomes(steps, "harsh=1"), {"new", "missing"})
 
     def test_truncating_can_leave_nothing(self):
         self.assertEqual(self.outcomes("printf x > f"), {"old", "", "x"})
@@ -535,7 +535,7 @@ class PowerLoss(unittest.TestCase):
 
     def test_mapped_writes_need_a_sync(self):
         steps = "python3 -Sc \"import mmap, os; m = mmap.mmap(os.open('f', 2), 0); m[0] = 79; {}\""
-        self.assertIn("old", self.outcomes(steps.format(""), boots=6))
+        self.assertIn("old", self.outcomes(steps.format(""), boots=16))
         self.assertEqual(self.outcomes(steps.format("m.flush()"), boots=6), {"Old"})
 
     def test_a_failed_sync_is_not_made_up_for(self):
@@ -575,7 +575,7 @@ class PowerLoss(unittest.TestCase):
         start = (f"printf {'a' * 8192} > f; sync; python3 -Sc \"import mmap, os; "
                  "m = mmap.mmap(os.open('f', 2), 0); m[4096] = 98; {}\"")
         for step in ("m[0] = 99; m.flush(0, 1)", "os.write(os.open('f', 1 | os.O_DSYNC), b'c')"):
-            found = self.outcomes(start.format(step), boots=12)
+            found = self.outcomes(start.format(step))
             self.assertEqual({one[::4096] for one in found}, {"ca", "cb"})
 
     def test_an_append_with_o_dsync_saves_the_length(self):
@@ -588,7 +588,7 @@ class PowerLoss(unittest.TestCase):
                  "b = words(0, {} << 32, 1 | os.open('f', 1) << 32, ctypes.addressof(d), 1); "
                  "call('io_submit', c[0], 1, words(ctypes.addressof(b))); "
                  "call('io_getevents', c[0], 1, 1, words())\"")
-        self.assertIn("old", self.outcomes(steps.format(0), boots=4))
+        self.assertIn("old", self.outcomes(steps.format(0), boots=16))
         self.assertEqual(self.outcomes(steps.format(os.RWF_DSYNC), boots=4), {"Old"})
 
     def test_the_monotonic_clock_begins_anew(self):

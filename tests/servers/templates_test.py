@@ -5,7 +5,7 @@ import re
 
 from images import save_tagged
 from projects import COMPLETE, REDIS, ProjectTest, base, mount, once, staying
-from simulated import SEARCH_SEEDS_MAX, testing
+from simulated import ENOUGH_SEEDS, SEARCH_SEEDS_MAX, testing
 
 KINDS = ("first_a", "first_b", "singleton_driver_a", "parallel_driver_a", "serial_driver_a",
          "anytime_a", "eventually_a", "finally_a")
@@ -106,7 +106,8 @@ class TemplateTest(ProjectTest):
     def test_some_seeds_have_faults_for_a_driver_that_pauses_long(self):
         work = "for i in {1..99}; do ask ping || exit; sleep 0.1; done"
         self.harness({"main/singleton_driver_a": f"ask ping; sleep 25; {work}"}, "survives: KILL")
-        self.assertRegex(self.sweep("1..40", code=1), "(?s)a test command fails.*after healing")
+        self.assertRegex(self.sweep(ENOUGH_SEEDS, "--stop-at-first", code=1),
+                         "(?s)a test command fails.*after healing")
 
     def test_what_is_not_tested_is_named(self):
         self.write("more/anytime_b", "#!/bin/sh\nsleep 9999").chmod(0o755)
