@@ -24,7 +24,7 @@ from concurrent.futures import ThreadPoolExecutor
 TOP = pathlib.Path(__file__).resolve().parents[2]
 # clang-tidy spends nearly all its time in the headers of libraries. So it gets this many files as
 # one translation unit.
-BATCH_FILES = 16
+BATCH_FILES = 40
 DIAGNOSTIC = re.compile(r"^(\S+?):\d+:\d+: (warning|error|fatal error): .*\n"
                         r"(?:(?!\S+:\d+:\d+: (?:warning|error|fatal error): ).*\n)*", re.M)
 INCLUDE = re.compile(rb'^\s*#\s*include\s*["<]([^">]+)', re.M)
