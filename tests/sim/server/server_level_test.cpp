@@ -15,6 +15,8 @@
 #include "sim/replay/scenario.h"
 #include "sim/tally/server/platform/text_search.h"
 #include "sim/tally/tally_subject.h"
+#include "sim/workload/string_map.h"
+#include "sim/workload/workload.h"
 #include "sim/world/cluster.h"
 #include "sim/world/world.h"
 #include "tests/sim/trace_lines.h"
@@ -249,6 +251,19 @@ TEST_F(ServerLevelTest, RunsOtherStateMachines) {
     EXPECT_FALSE(result.violation) << workload << ": " << result.violation->message;
     EXPECT_GT(result.ops.ok, 20u) << workload;
   }
+}
+
+// Such servers have neither the Redis port nor labelled records, which the scripts talk to.
+TEST_F(ServerLevelTest, AMachineWithoutCountersRunsInASingleGroup) {
+  const StringMap machine;
+  const Subject subject = tally_subject(machine_requests(machine, string_map_workload()));
+  RunSpec spec;
+  ASSERT_EQ(
+      make_run_spec(subject, {}, 1,
+                    {"level=server", "groups=1", "server.script_ms=500", "duration_ms=3000"}, spec),
+      "");
+  const RunResult result = run(spec);
+  EXPECT_TRUE(result.is_ok()) << fingerprint(result);
 }
 
 }  // namespace

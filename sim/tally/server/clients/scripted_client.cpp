@@ -19,13 +19,12 @@ ScriptedClient::ScriptedClient(ClientMachine& machine)
   for (const Script& script : all_scripts()) {
     if (script.fits(machine.env())) scripts_.push_back(&script);
   }
-  if (scripts_.empty()) stop();
 }
 
 void ScriptedClient::stop() { conversation_.reset(); }
 
 void ScriptedClient::on_wake() {
-  if (period_ == Duration(0)) return;
+  if (period_ == Duration(0) || scripts_.empty()) return;
   if (machine_.now() >= next_at_) begin();
   machine_.wake_at(next_at_);
   if (conversation_) conversation_->on_wake();
