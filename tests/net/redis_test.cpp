@@ -1385,7 +1385,7 @@ TEST_F(RedisTest, AUsersFileEnforcesAuthenticationAndPermissions) {
   // The SHA-256 hashes of the passwords "secret" and "other".
   const std::string secret = "#2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
   const std::string other = "#d9298a10d1b0735837dc4bd85dac641b0f3cef27a47e5d53a54f2f3f5b2fcffa";
-  config_.users_file = testing::TempDir() + "redis_test_users";
+  config_.users_file = testing::TempDir() + "redis_test_users-" + std::to_string(getpid());
   const auto write = [&](const std::string& text) { std::ofstream(config_.users_file) << text; };
   write("user shop on " + secret + " +@write\nuser reader on " + other + " +@read\n");
   start();
@@ -1417,6 +1417,7 @@ TEST_F(RedisTest, AUsersFileEnforcesAuthenticationAndPermissions) {
   write("user reader on " + secret + " +@read\n");
   EXPECT_EQ(server_->reload_users(), "");
   EXPECT_TRUE(is_closed(fds_.front())) << "the password has changed";
+  unlink(config_.users_file.c_str());
 }
 
 TEST_F(RedisTest, AnHttpRequestClosesTheConnection) {
