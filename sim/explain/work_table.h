@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "sim/explain/json.h"
-#include "sim/world/work.h"
+#include "sim/world/steps/work.h"
 
 namespace tally::sim {
 

@@ -1,5 +1,5 @@
-// Draws faults that wait for a rare step. sim/world/step_counts.h has the rule by which they find
-// it.
+// Draws faults that wait for a rare step. sim/world/steps/step_counts.h has the rule by which they
+// find it.
 #pragma once
 
 #include <cstdint>

@@ -23,7 +23,7 @@
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
 #include "sim/world/sim_network.h"
-#include "sim/world/step_counts.h"
+#include "sim/world/steps/step_counts.h"
 #include "sim/world/story.h"
 
 namespace tally::sim {

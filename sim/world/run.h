@@ -23,7 +23,7 @@
 #include "sim/world/oracles.h"
 #include "sim/world/program_record.h"
 #include "sim/world/scene.h"
-#include "sim/world/work.h"
+#include "sim/world/steps/work.h"
 
 namespace tally::sim {
 

@@ -10,7 +10,7 @@
 #include "sim/default_subject.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/scenario.h"
-#include "sim/world/step_counts.h"
+#include "sim/world/steps/step_counts.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {

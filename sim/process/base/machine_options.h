@@ -10,10 +10,10 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/plan/step.h"
 #include "sim/process/base/addresses.h"
 #include "sim/process/base/container.h"
 #include "sim/process/image/image.h"
+#include "sim/world/steps/step.h"
 
 namespace tally::sim {
 

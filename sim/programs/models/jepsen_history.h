@@ -7,7 +7,7 @@
 
 #include "sim/programs/findings/finding.h"
 #include "sim/programs/models/model.h"
-#include "sim/world/work.h"
+#include "sim/world/steps/work.h"
 
 namespace tally::sim {
 

@@ -18,7 +18,7 @@
 #include "sim/programs/models/request_templates.h"
 #include "sim/programs/models/words.h"
 #include "sim/workload/calls/resp_reply.h"
-#include "sim/world/work.h"
+#include "sim/world/steps/work.h"
 
 namespace tally::sim {
 

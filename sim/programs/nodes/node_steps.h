@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "sim/plan/step.h"
 #include "sim/world/event_queue.h"
+#include "sim/world/steps/step.h"
 
 namespace tally::sim {
 

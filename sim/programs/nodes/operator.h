@@ -8,7 +8,7 @@
 
 #include "sim/programs/machines/errand.h"
 #include "sim/programs/nodes/node_steps.h"
-#include "sim/world/work.h"
+#include "sim/world/steps/work.h"
 
 namespace tally::sim {
 

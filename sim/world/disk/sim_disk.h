@@ -66,7 +66,7 @@
 #include <vector>
 
 #include "core/env.h"
-#include "sim/plan/step.h"
+#include "sim/world/steps/step.h"
 
 namespace tally::sim {
 

@@ -1,4 +1,4 @@
-#include "sim/plan/step.h"
+#include "sim/world/steps/step.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "sim/world/step_counts.h"
+#include "sim/world/steps/step_counts.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

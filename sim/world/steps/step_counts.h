@@ -17,9 +17,9 @@
 #include <vector>
 
 #include "sim/plan/scenario.pb.h"
-#include "sim/plan/step.h"
 #include "sim/plan/subject.h"
-#include "sim/world/work.h"
+#include "sim/world/steps/step.h"
+#include "sim/world/steps/work.h"
 
 namespace tally::sim {
 
