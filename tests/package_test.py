@@ -126,7 +126,7 @@ class Packages(unittest.TestCase):
 
     def manual(self, program):
         text = self.call("zcat", self.root / f"usr/share/man/man1/{program}.1.gz")
-        return text.replace("\\&", "").replace("\\-", "-")
+        return text.replace("\\&", "").replace("\\:", "").replace("\\-", "-")
 
     def test_manuals_describe_the_flags_of_all_commands(self):
         for program, flag in zip(PROGRAMS, ("--lease-ms", "--learner", "--shard", "--clients")):

@@ -52,7 +52,8 @@ def manual_sections(program: pathlib.Path, command: list[str]) -> Iterator[str]:
         elif is_list and re.match(r"  \S", line):
             # The description begins in column 30, unless the term is too long for that.
             parts = re.split(r"\s{2,}|(?<=^.{27}) (?=[A-Z][a-z ])", line.strip(), maxsplit=1)
-            yield from (".TP", ".B " + roff(parts[0]), *map(roff, parts[1:]))
+            term = roff(parts[0]).replace(",", ",\\:")  # a long list of choices may break there
+            yield from (".TP", ".B " + term, *map(roff, parts[1:]))
         elif line:
             yield from [roff(line.strip())] if is_list else [roff(line), ".br"]
         else:
