@@ -377,6 +377,71 @@ class Page(unittest.TestCase):
             "[run.nodes, innerHeight, contentHeight <= height, document.body.scrollHeight]"),
             [5, 680, True, 680])
 
+    def open_busy_clients(self):
+        """Opens a run of five nodes, whose clients send many requests at once."""
+        self.open_run("--scenario", "ring-of-five", "--set", "workload.clients=9",
+                      "--set", "workload.pipeline=8")
+        self.view()
+
+    def test_each_client_has_one_row(self):
+        self.open_busy_clients()
+        self.assertEqual(self.browser.evaluate(
+            "endpointRows.slice(5, 14).map((row) => row.bottom - row.top)"), [18] * 9)
+        self.assertTrue(self.browser.evaluate("contentHeight <= height && chart > 20"))
+
+    def test_clicks_reach_all_requests_that_overlap(self):
+        self.open_busy_clients()
+        x, y, stack = self.browser.evaluate("""(() => {
+            const covering = (at) => operations.filter(
+                (one) => one.endpoint === 5 && one.begin <= at && at <= one.end);
+            const { begin, end } = operationsOf[5].find((one) => covering(one.begin).length > 2);
+            show(begin - (end - begin), end);
+            const x = Math.ceil(xOf(begin));
+            return [x, endpointRows[5].top + 9,
+                covering(begin).map((one) => `o${operations.indexOf(one)}`)];
+        })()""")
+        self.browser.at(x, y)
+        self.assertRegex(self.browser.text("#tip"), r"\d+ more here:\n.*\n")
+        self.browser.at(x, y, "pointerDown", "pointerUp")
+        links = self.browser.evaluate(
+            "[...document.querySelectorAll('#details a')].map((link) => link.hash.slice(3))")
+        self.assertLessEqual(set(stack), {self.view()["s"], *links})
+        self.browser.evaluate("document.querySelector('#details details').open = true")
+        self.browser.click("#details a")
+        self.assertEqual(self.view()["s"], links[0])
+
+    def colours(self, x, y, count):
+        """Returns the colours of `count` pixels from a point to the right, such as #d32f3f."""
+        data = self.browser.evaluate(f"(draw(), [...pen.getImageData({x}, {y}, {count}, 1).data])")
+        return {"#" + bytes(data[at:at + 3]).hex() for at in range(0, len(data), 4)}
+
+    def test_no_request_covers_one_of_a_violation(self):
+        self.open_busy_clients()
+        # The first request becomes part of a violation, and a later one lasts longer.
+        page = self.page.with_name("other.html")
+        text, count = re.subn(r'"operations": ?\[\[(?:-?\d+, ?){4}(.*?)\], ?\[(?:-?\d+, ?){3}',
+                              r'"operations":[[1,1000,90000,1,\1],[2,2000,99000,',
+                              page.read_text(encoding="utf-8"))
+        self.assertEqual(count, 1)
+        page.write_text(text, encoding="utf-8")
+        self.browser.open(page, "#t=0..100000")
+        self.assertEqual(self.colours("xOf(50000)", "endpointRows[5].top + 3", 1),
+                         {self.browser.evaluate("colour('bad')")})
+
+    def test_a_frozen_node_looks_frozen(self):
+        scenario = self.page.with_name("frozen.txtpb")
+        scenario.write_text("params { nodes: 3 duration_ms: 500 } healed: [1, 2]", encoding="utf-8")
+        self.open_run(scenario)
+        self.view()
+        ice = self.browser.evaluate("colour('frozen')")
+        late = "xOf(run.end) - 30"
+        hatching = self.colours(late, "endpointRows[2].top + 3", 20)
+        self.assertIn(ice, hatching)
+        self.assertGreater(len(hatching), 1)
+        self.assertNotIn(ice, self.colours(late, "endpointRows[1].top + 3", 20))
+        self.assertEqual(self.browser.evaluate(f"thingAt({late}, endpointRows[2].top + 3).text"),
+                         "n3 is frozen")
+
     def test_story_messages_are_clickable_when_zoomed_out(self):
         self.open_run("--scenario", "lease-with-wrong-clocks")
         self.browser.click("#all")

@@ -28,6 +28,10 @@ function findThing(id) {
   for (let i = first; i < run.lines.length && run.lines[i][0] === number; ++i) {
     lines.push(lineOf(run.lines[i]));
   }
+  // The story has a few lines that the trace lacks, such as the removal of a file.
+  if (!lines.length && number >= run.first) {
+    lines.push(...run.outline.filter((row) => row[0] === number).map(lineOf));
+  }
   const own = messages.filter((message) => message.event === number);
   if (!lines.length && !own.length) return null;
   // The nodes that the event is about. If no line and no message of the event names a node, these
@@ -68,8 +72,8 @@ function select(id) {
 
 // Scrolls the picture up or down if the row of the selected thing is not visible.
 function scrollToRow({ operation, nodes, lines }) {
-  const endpoint = nodes?.[0] ?? endpointNames.get(lines?.[0]?.who);
-  const top = operation ? operationRows.get(operation.lane) : endpointRows[endpoint]?.top;
+  const endpoint = operation?.endpoint ?? nodes?.[0] ?? endpointNames.get(lines?.[0]?.who);
+  const top = endpointRows[endpoint]?.top;
   const box = byId("picture");
   if (top === undefined) return;
   if (top - AXIS < box.scrollTop) box.scrollTop = top - AXIS - 10;
@@ -93,6 +97,23 @@ function fillDetails(thing) {
   document.dispatchEvent(new CustomEvent("details", { detail: thing }));
 }
 
+// Returns links to the operations that overlap `one` in its row. It may hide them completely.
+function overlapsOf(one) {
+  const OPEN_MAX = 16;
+  const links = operations.flatMap((other, position) => {
+    if (other === one || other.endpoint !== one.endpoint) return [];
+    if (other.begin >= endOfOperation(one) || endOfOperation(other) <= one.begin) return [];
+    const link = element("a", other.label, "key");
+    link.href = `#s=o${position}`;
+    return link;
+  });
+  if (!links.length) return [];
+  const summary = element("summary", `${links.length} more at the same time`);
+  const list = element("details", [summary, ...links]);
+  list.open = links.length <= OPEN_MAX;
+  return [list];
+}
+
 function wordsAbout(thing) {
   if (thing.operation) {
     const one = thing.operation;
@@ -112,6 +133,7 @@ function wordsAbout(thing) {
           ? `from ${timeText(one.begin)} on, without an answer`
           : `from ${timeText(one.begin)} to ${timeText(one.end)}`,
       ),
+      ...overlapsOf(one),
     ];
   }
   if (thing.fault) {
@@ -249,6 +271,7 @@ function legend() {
       key("repairs", "repairs its log"),
       key("page", "not a member"),
       key("card", "down", "down"),
+      key("frozen", "frozen: the others must recover without it", "frozen"),
       key("fault", "fault"),
     ]),
     element("p", chartKind.legend(key)),
@@ -274,6 +297,17 @@ function legend() {
   ]);
 }
 
+// Like thingAt(), for the operations at or beside the time `at`, the topmost first.
+function thingAmong(stack, at) {
+  const LISTED_MAX = 8;
+  const isBeside = (one) => !one.isCulprit && (at < one.begin || at > endOfOperation(one));
+  const [one, ...others] = stack.sort((a, b) => isBeside(a) - isBeside(b));
+  const lines = [one.name, one.label];
+  if (others.length) lines.push("", `${others.length} more here:`);
+  lines.push(...others.slice(0, LISTED_MAX).map((other) => other.label));
+  return { id: `o${operations.indexOf(one)}`, text: lines.join("\n") };
+}
+
 // Returns the id of what is drawn at a point of the canvas, such as a message or a fault, and a
 // text about it. Returns null if nothing is drawn there.
 function thingAt(x, y) {
@@ -288,16 +322,9 @@ function thingAt(x, y) {
       Math.abs(y - (AXIS + 14 + one.row * 20)) < 9,
   );
   if (fault >= 0) return { id: `f${fault}`, text: faults[fault].text };
-  const operation = operations.findIndex(
-    (one) =>
-      isDuring(one.begin, endOfOperation(one)) &&
-      y >= operationRows.get(one.lane) &&
-      y < operationRows.get(one.lane) + ROW - 4,
-  );
-  if (operation >= 0) {
-    const one = operations[operation];
-    return { id: `o${operation}`, text: `${one.name}\n${one.label}` };
-  }
+  const client = endpointRows.findIndex((row, i) => i >= run.nodes && y >= row.top && y < row.bottom);
+  const here = operationsOf[client]?.filter((one) => isDuring(one.begin, endOfOperation(one)));
+  if (here?.length) return thingAmong(here.reverse(), at);
   const node = endpointRows.findIndex((row, i) => i < run.nodes && y >= row.top && y <= row.bottom);
   let nearest = null;
   let distance = 6;
@@ -336,7 +363,7 @@ function thingAt(x, y) {
   return {
     id: `n${index + 1}@${Math.max(Math.round(at), 0)}`,
     text:
-      state.power === POWER_DOWN || !run.has_log
+      state.power === POWER_DOWN || state.power === POWER_FROZEN || !run.has_log
         ? `${nameOf(index)} is ${POWERS[state.power]}`
         : `${nameOf(index)}: ${ROLES[state.role]}, term ${state.term}\nlog ends at ${state.last}, ` +
           `durable ${state.durable}, committed ${state.committed}, applied ${state.applied}`,

@@ -54,7 +54,8 @@ function draw() {
   chartKind.draw();
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
-  drawOperations();
+  for (let client = run.nodes; client <= localClients; ++client) drawOperations(client);
+  drawSelectedOperation();
   drawMessageLabels();
   drawFaults();
   drawMoments();
@@ -155,6 +156,34 @@ function forVisibleStates(states, use) {
   }
 }
 
+// A frozen node keeps its role and its log, but they mean nothing any more. So hatching covers both.
+function drawFrozen(x, end, y) {
+  const tall = BAND + 5 + chart;
+  pen.save();
+  pen.beginPath();
+  pen.rect(x, y, end - x, tall);
+  pen.clip();
+  pen.globalAlpha = 0.75;
+  box(x, y, end - x, tall, colour("frozen"), null, 0);
+  pen.globalAlpha = 1;
+  box(x, y, end - x, BAND, colour("frozen"), null, 0);
+  pen.strokeStyle = colour("frozen-edge");
+  pen.beginPath();
+  for (let foot = x - tall; foot < end; foot += 9) {
+    pen.moveTo(foot, y + tall);
+    pen.lineTo(foot + tall, y);
+  }
+  pen.stroke();
+  const text = ["frozen until the end of the run", "frozen"].find(
+    (one) => widthOf(one) + 9 <= end - x,
+  );
+  if (text) {
+    box(x + 2, y + 2, widthOf(text) + 8, BAND - 4, colour("frozen"));
+    label([text], x, end, y + BAND / 2, colour("ink"));
+  }
+  pen.restore();
+}
+
 function drawRoles(node) {
   const y = endpointRows[node].top;
   let bar = null;
@@ -169,6 +198,7 @@ function drawRoles(node) {
       label(["down"], x, end, y + BAND / 2, colour("soft"));
       return;
     }
+    if (state.power === POWER_FROZEN) return drawFrozen(x, end, y);
     const fill = colour(ROLE_COLOURS[state.role]);
     pen.globalAlpha = isUp ? 1 : 0.4;
     box(x, y, Math.max(end - x - 0.5, 0.7), BAND, fill, null, end - x > 6 ? 3 : 0);
@@ -426,60 +456,104 @@ function addHead({ x, y, endX, endY }, fate) {
   }
 }
 
-const endOfOperation = (one) => (one.end < 0 ? run.end : one.end);
+// Returns the operations of a client that are in view, as { one, x, end }, the topmost last.
+function barsOf(client) {
+  return operationsOf[client]
+    .filter((one) => endOfOperation(one) >= view.from && one.begin <= view.to)
+    .map((one) => ({ one, x: xOf(one.begin), end: xOf(endOfOperation(one)) }));
+}
 
-function drawOperations() {
-  // If the picture shows a long period, many bars are narrower than a pixel. Bars of the same style
-  // without a visible gap between them are drawn as one rectangle. These are the unfinished
-  // rectangles, by their endpointRows.
-  const narrow = new Map();
-  const finish = (one) => one && box(one.x, one.y, one.end - one.x, ROW - 4, one.ink, null, 0);
-  for (const one of operations) {
-    const x = xOf(one.begin);
-    const end = xOf(endOfOperation(one));
-    if (end < left || x > width) continue;
-    const y = operationRows.get(one.lane);
-    const fill = one.isCulprit ? colour("bad") : colour(one.style);
-    const edge = one.isCulprit ? colour("bad") : colour(`${one.style}-edge`);
-    if (end - x <= 3) {
-      const before = narrow.get(one.lane);
-      if (before && x - before.end < 1) {
-        if (before.ink === edge) before.end = Math.max(before.end, end);
-        // A bar of another style is left out if less than a pixel of it would be visible.
-        if (before.ink === edge || end - before.end < 1) continue;
-      }
-      finish(before);
-      narrow.set(one.lane, { x, y, end: Math.max(end, x + 1), ink: edge });
-      continue;
-    }
-    if (one.style === "maybe") pen.setLineDash([4, 3]);
-    box(x, y, end - x, ROW - 4, fill, edge);
-    pen.setLineDash([]);
-    label(
-      [one.label],
-      x,
-      end,
-      y + (ROW - 4) / 2,
-      one.isCulprit ? colour("bad-ink") : colour("ink"),
-    );
+// Returns the longest part of the bar at `position` that is in view, and that no other bar covers.
+function freePartOf(bars, position) {
+  const end = Math.min(bars[position].end, width);
+  let x = Math.max(bars[position].x, left);
+  let best = { x, end: x };
+  const covers = bars.filter((bar, i) => i > position && bar.x < end && bar.end > x);
+  for (const cover of [...covers.sort((a, b) => a.x - b.x), { x: end, end }]) {
+    if (cover.x - x > best.end - best.x) best = { x, end: cover.x };
+    x = Math.max(x, cover.end);
   }
-  narrow.forEach(finish);
+  return best;
+}
+
+function drawBar({ one, x, end }, y) {
+  const fill = colour(one.isCulprit ? "bad" : one.style);
+  // The pale edge sets a violation's requests apart where they overlap.
+  const edge = colour(one.isCulprit ? (end - x > 6 ? "card" : "bad") : `${one.style}-edge`);
+  if (one.style === "maybe" && !one.isCulprit) pen.setLineDash([4, 3]);
+  box(x, y, Math.max(end - x, 1), ROW - 4, fill, edge);
+  pen.setLineDash([]);
+}
+
+const barInk = (one) => colour(one.isCulprit ? "bad-ink" : "ink");
+
+function drawOperations(client) {
+  const y = endpointRows[client].top;
+  const bars = barsOf(client);
+  // If the picture shows a long period, many bars are narrower than a pixel. Bars of the same style
+  // without a visible gap between them are drawn as one rectangle. This is the unfinished one.
+  let narrow = null;
+  const finish = () => {
+    if (narrow) box(narrow.x, y, narrow.end - narrow.x, ROW - 4, narrow.ink, null, 0);
+    narrow = null;
+  };
+  bars.forEach((bar, position) => {
+    const { one, x, end } = bar;
+    if (end - x > 3 || one.isCulprit) {
+      finish();
+      drawBar(bar, y);
+      if (end - x < widthOf(one.label)) return;
+      const free = freePartOf(bars, position);
+      label([one.label], free.x, free.end, y + (ROW - 4) / 2, barInk(one));
+      return;
+    }
+    const ink = colour(`${one.style}-edge`);
+    if (narrow && x - narrow.end < 1) {
+      if (narrow.ink === ink) narrow.end = Math.max(narrow.end, end);
+      // A bar of another style is left out if less than a pixel of it would be visible.
+      if (narrow.ink === ink || end - narrow.end < 1) return;
+    }
+    finish();
+    narrow = { x, end: Math.max(end, x + 1), ink };
+  });
+  finish();
+}
+
+// Draws the operation that the user has selected above all others.
+function drawSelectedOperation() {
+  const one = thingOf(view.selected)?.operation;
+  if (!one) return;
+  const [x, end] = [xOf(one.begin), xOf(endOfOperation(one))];
+  const y = endpointRows[one.endpoint].top;
+  const fill = colour(one.isCulprit ? "bad" : one.style);
+  pen.lineWidth = 2;
+  box(x, y, Math.max(end - x, 1), ROW - 4, fill, colour("path"));
+  pen.lineWidth = 1;
+  label([one.label], x, end, y + (ROW - 4) / 2, barInk(one));
 }
 
 // The labels beside bars in the current picture, as { text, x, y, width }.
 let culpritLabels = [];
 
-// Labels each request that the violation names, if its bar is too short for the text.
+// Labels each request that the violation names, if its bar has no room for the text.
 function drawCulpritLabels() {
   culpritLabels = [];
-  const bars = culprits.slice(0, CULPRITS_MAX).map((one) => ({
-    text: one.label,
-    x: Math.max(xOf(one.begin), left),
-    y: operationRows.get(one.lane),
-    width: Math.min(xOf(endOfOperation(one)), width) - Math.max(xOf(one.begin), left),
-  }));
+  const bars = culprits.slice(0, CULPRITS_MAX).flatMap((one) => {
+    const row = barsOf(one.endpoint);
+    const position = row.findIndex((bar) => bar.one === one);
+    if (position < 0) return [];
+    const x = Math.max(row[position].x, left);
+    const free = freePartOf(row, position);
+    return {
+      text: one.label,
+      x,
+      y: endpointRows[one.endpoint].top,
+      width: Math.min(row[position].end, width) - x,
+      hasLabel: free.end - free.x >= widthOf(one.label) + 9,
+    };
+  });
   for (const bar of bars) {
-    if (bar.width < 0 || bar.width >= widthOf(bar.text) + 9) continue;
+    if (bar.hasLabel) continue;
     const text = bar.text.length > 48 ? `${bar.text.slice(0, 47)}…` : bar.text;
     const room = widthOf(text) + 12;
     const others = [...bars, ...culpritLabels].filter((one) => one.y === bar.y);
@@ -487,7 +561,12 @@ function drawCulpritLabels() {
       x >= left &&
       x + room <= width &&
       others.every((one) => x > one.x + one.width || x + room < one.x);
-    const x = [bar.x - 4 - room, bar.x + bar.width + 5].find(isFree);
+    // The nearest free place, which may be beyond other bars and labels.
+    const away = (x) => Math.max(bar.x - x - room, x - bar.x - bar.width);
+    const [x] = others
+      .flatMap((one) => [one.x - 4 - room, one.x + one.width + 5])
+      .filter(isFree)
+      .sort((a, b) => away(a) - away(b));
     if (x === undefined) continue;
     culpritLabels.push({ text, x, y: bar.y, width: room });
     box(x, bar.y, room, ROW - 4, colour("card"));

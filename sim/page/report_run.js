@@ -95,6 +95,9 @@ const lineOf = (row) => {
   const [who, ...parts] = textIn(row, 2).split("\t");
   return { event: row[0], at: row[1], who, parts, text: parts.join(" -> ") };
 };
+// A lane is one of the concurrent sequences of operations of a client. The local clients share the
+// lanes after those of the last client.
+const LANES_PER_CLIENT = 16; // see client_of_lane() in sim/world/client_schedule.h
 // After a violation, a run may go on to see whether the nodes recover. The page ends before that.
 const operations = run.operations
   .filter((row) => row[1] <= run.end)
@@ -102,7 +105,8 @@ const operations = run.operations
   .map((row) => {
     const [style, label, name] = textIn(row, 4).split("\t");
     const isCulprit = row[3] === 1;
-    return { lane: row[0], begin: row[1], end: row[2], isCulprit, style, label, name };
+    const endpoint = run.nodes + Math.floor((row[0] - 1) / LANES_PER_CLIENT);
+    return { endpoint, begin: row[1], end: row[2], isCulprit, style, label, name };
   });
 // The requests that a violation names, in the order of time.
 const culprits = operations.filter((one) => one.isCulprit).sort((a, b) => a.begin - b.begin);
@@ -118,7 +122,7 @@ const faults = run.faults
     row: 0,
   }));
 
-const POWERS = ["down", "running", "paused", "left out of the last phase"];
+const POWERS = ["down", "running", "paused", "frozen"];
 const ROLES = [
   run.has_log ? "follower" : "running",
   "asks for pre-votes",
@@ -131,6 +135,7 @@ const ROLES = [
 const ROLE_COLOURS = ["follower", "asks", "candidate", "leader", "learner", "repairs", "page"];
 const POWER_DOWN = 0;
 const POWER_UP = 1;
+const POWER_FROZEN = 3; // the node is left out of the last phase, and never runs again
 
 // The states of each node, in the order of time. A state says, for example, which role and which
 // term the node had.

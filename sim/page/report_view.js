@@ -244,7 +244,7 @@ function keepUrl() {
 // All sizes are in pixels.
 const AXIS = 26; // the height of the time axis
 const BAND = 20; // the height of the bar that shows the role of a node
-const ROW = 22; // the height of a row of client operations
+const ROW = 22; // the height of a client's row
 const left = 76; // where the picture begins; the names are on the left of it
 const CHART_MIN = 34;
 // What is shown below each node: its log, unless report_programs.js replaces this.
@@ -281,12 +281,16 @@ for (const fault of faults) {
   faultRows[fault.row] = Math.max(fault.end, faultRows[fault.row] ?? 0);
 }
 
-// The lanes of each client. A lane is one of the concurrent sequences of operations of a client.
-// The last item has the lanes of all local clients.
-const lanesPerClient = 16; // see client_of_lane() in sim/raft/sim_clients.h
-const clientLanes = Array.from({ length: run.clients + 1 }, () => new Set());
-for (const one of operations) {
-  clientLanes[Math.floor((one.lane - 1) / lanesPerClient)].add(one.lane);
+// The operations of each endpoint. They share one row, where each covers those before it in this
+// list: later ones cover earlier ones, and those of a violation cover all others.
+const operationsOf = Array.from({ length: localClients + 1 }, () => []);
+for (const one of operations) operationsOf[one.endpoint].push(one);
+const endOfOperation = (one) => (one.end < 0 ? run.end : one.end);
+for (const own of operationsOf) {
+  own.sort(
+    (a, b) =>
+      a.isCulprit - b.isCulprit || a.begin - b.begin || endOfOperation(b) - endOfOperation(a),
+  );
 }
 const silent = new Set(endpointNames.values()); // the endpoints without any message
 for (const message of messages) {
@@ -297,9 +301,6 @@ for (const message of messages) {
 // The place of each endpoint (node or client) in the picture. The arrows of messages begin and end
 // at its top or bottom.
 let endpointRows = [];
-// The vertical position of each lane. A lane is one of the concurrent sequences of operations of a
-// client.
-const operationRows = new Map();
 
 // Places all rows of nodes and clients below each other, and returns the height that
 // they need.
@@ -310,16 +311,11 @@ function placeRows() {
     endpointRows.push({ top: y, bottom: y + BAND });
     y += BAND + chart + gap;
   }
-  clientLanes.forEach((own, client) => {
+  for (let client = run.nodes; client <= localClients; ++client) {
     const top = y;
-    for (const lane of [...own].sort((a, b) => a - b)) {
-      operationRows.set(lane, y);
-      y += ROW;
-    }
-    if (!own.size && !silent.has(run.nodes + client)) y += ROW;
+    if (operationsOf[client].length || !silent.has(client)) y += ROW;
     endpointRows.push({ top, bottom: y - 4 });
-    if (y > top) y += 6;
-  });
+  }
   return y + 6;
 }
 let contentHeight = placeRows();
