@@ -30,8 +30,11 @@ class LineOutput final : public OpenFile {
     for (const char byte : bytes) {
       if (byte != '\n') line_ += byte;
       if (byte == '\n' && command_ == 0) kernel_.after_line(line_);
-      if (byte == '\n' || line_.size() == 16 << 20) end_line();
+      if (byte != '\n' && line_.size() < 16 << 20) continue;
+      kernel_.observer().on_output(line_.size(), writes_);
+      end_line();
     }
+    kernel_.observer().on_output(line_.size(), writes_);
     return std::ssize(bytes);
   }
   uint32_t events() override { return POLLOUT; }
@@ -39,15 +42,17 @@ class LineOutput final : public OpenFile {
 
  private:
   void end_line() {
-    if (command_ == 0 && kernel_.options.on_line) kernel_.options.on_line(number_, line_);
-    if (kernel_.commands.contains(command_)) kernel_.commands.at(command_).on_line(line_);
+    if (command_ == 0 && kernel_.options.on_line) kernel_.options.on_line(number_, line_, writes_);
+    if (kernel_.commands.contains(command_)) kernel_.commands.at(command_).on_line(line_, writes_);
     line_.clear();
+    writes_.clear();
   }
 
   Kernel& kernel_;
   const int command_;
   const int number_;
   std::string line_;
+  OutputWrites writes_;  // of `line_`
 };
 
 std::string find_in_path(Kernel& kernel, const InodePtr& directory, const ProgramStart& start) {
@@ -192,15 +197,14 @@ std::string Machine::start(const ProgramStart& start) {
   return kernel_->breakdown;
 }
 
-int Machine::start_command(const ProgramStart& start,
-                           std::function<void(std::string_view)> on_line) {
+int Machine::start_command(const ProgramStart& start, CommandReader on_line) {
   CHECK(!start.arguments.empty());
   const int number = ++kernel_->command_count;
   os::Command& command = kernel_->commands[number] = {std::move(on_line)};
   try {
     if (kernel_->breakdown.empty()) os::start_program(*kernel_, number, start);
   } catch (const os::Errno& error) {
-    command.on_line(os::start_error(*kernel_, start, error));
+    command.on_line(os::start_error(*kernel_, start, error), {});
     command.exit = ProgramExit{.code = 127};
     kernel_->end_all(number);
   } catch (const os::Breakdown& failure) {

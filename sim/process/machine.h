@@ -77,7 +77,7 @@ class Machine {
   // Loads a command that runs beside the program, or without one, and returns its number. It has
   // no input, and `on_line` gets its output. It ends with its first process, and takes all others
   // with it. A command that cannot be loaded prints why, and exits with 127.
-  int start_command(const ProgramStart& start, std::function<void(std::string_view)> on_line);
+  int start_command(const ProgramStart& start, CommandReader on_line);
   // Returns nullopt while the command runs.
   std::optional<ProgramExit> command_exit(int number) const;
   // Kills the command if it still runs, and forgets it.

@@ -31,7 +31,7 @@ std::string output_after(Kernel& kernel, const std::function<void()>& send_signa
   options.on_death = nullptr;
   options.on_busy = nullptr;
   options.on_delay = [](const auto&...) {};
-  options.on_line = [&](int, std::string_view line) {
+  options.on_line = [&](int, std::string_view line, const OutputWrites&) {
     dprintf(output.get(), "%.*s\n", static_cast<int>(line.size()), line.data());
   };
   send_signal();

@@ -27,6 +27,7 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
                 .findings = findings_} {
   CHECK(run.hosts.params.nodes() == std::ssize(setup.nodes));
   if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
+  programs_.story = run.story;
   for (uint32_t number = 0; number < programs_.node_count(); ++number) {
     all_hosts_.push_back(
         nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, records_, number)).get());

@@ -57,6 +57,7 @@
 #include "sim/page/page.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/world/client_schedule.h"
+#include "sim/world/output_pieces.h"
 
 namespace tally::sim {
 namespace {
@@ -118,6 +119,7 @@ class Report {
  public:
   Report(const RunSpec& spec, const RunResult& result, const Story& story)
       : spec_(spec), result_(result), story_(story), lines_(story.lines()) {
+    split_into_pieces(/*folds=*/false, lines_);
     choose_events();
   }
 
@@ -400,7 +402,7 @@ class Report {
   const RunSpec& spec_;
   const RunResult& result_;
   const Story& story_;
-  const std::vector<TraceLine> lines_;
+  std::vector<TraceLine> lines_;
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;
   uint64_t last_event_ = 0;

@@ -7,8 +7,23 @@
 #include <vector>
 
 #include "sim/world/event_queue.h"
+#include "sim/world/story_place.h"
 
 namespace tally::sim {
+
+// A process has made, removed or renamed a file or a directory. All paths are absolute.
+struct FileChange {
+  // The last three are renames: to a free name, over another file, and with RENAME_EXCHANGE.
+  enum Kind : uint8_t { kCreate, kRemove, kRename, kReplace, kExchange };
+
+  Kind kind = kCreate;
+  std::string program = {};  // of the process, without its folder
+  std::string path = {};
+  std::string target = {};                 // of a rename
+  std::vector<std::string> contents = {};  // of a renamed directory, such as "/wal/1.log"
+  bool is_shared = false;                  // other machines have the same volume
+  StoryPlace place = {};
+};
 
 struct ProgramRecord {
   // One thing that a power loss has taken.
@@ -28,6 +43,8 @@ struct ProgramRecord {
 
   std::vector<Loss> losses;
   std::vector<Traffic> traffic;  // oldest first
+  // Oldest first. It has a creation only if the path has had another file before.
+  std::vector<FileChange> file_changes;
 };
 
 // A request of a client, by which stories find its lines.

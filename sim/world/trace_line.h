@@ -13,6 +13,7 @@
 #include "core/types.h"
 #include "core/wire/message.h"
 #include "sim/world/event_queue.h"
+#include "sim/world/story_place.h"
 
 namespace tally::sim {
 
@@ -59,6 +60,12 @@ struct TraceLine {
     kOmission,       // stands for `count` other lines
   };
 
+  // A part of a program's line, with the write that has added it.
+  struct Piece {
+    StoryPlace place;
+    std::string words;
+  };
+
   VirtualTime at{};
   Who who = {};
   std::string words = {};
@@ -71,7 +78,16 @@ struct TraceLine {
   bool is_of_records = false;  // `entry` is in the log of the records
   size_t count = 0;
   uint64_t event = 0;  // the number of the simulated event, from 1 on; only a Story sets it
+  // Orders what real programs do within one event. It is 0 in all other lines.
+  uint64_t ordinal = 0;
+  // Empty unless a program has written some of the line before `at`. See output_pieces.h.
+  std::vector<Piece> pieces = {};
 
+  void move_to(const StoryPlace& place) {
+    at = place.at;
+    event = place.event;
+    ordinal = place.ordinal;
+  }
   bool is_fault() const { return is_noise || who.kind == Who::kFault; }
   bool is_log() const { return kind == kLog; }
   // True if it only says that a message has arrived, and that the node did nothing.

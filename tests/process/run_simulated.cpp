@@ -57,7 +57,7 @@ class Computer final : private SimDiskHost {
  private:
   MachineOptions complete(MachineOptions options) {
     options.disk = &disk;
-    options.on_line = [this](int descriptor, std::string_view line) {
+    options.on_line = [this](int descriptor, std::string_view line, const OutputWrites&) {
       if (line.starts_with('!')) return void(orders_.emplace_back(line.substr(1)));
       fmt::print(descriptor == 1 ? stdout : stderr, "{}\n", line);
     };

@@ -100,6 +100,102 @@ class StoriesTest(ClusterTest):
         everything = self.sim("explain", "s.txtpb", "--all", codes=(1,))
         self.assertEqual(everything.count("the power loss takes 5 unsynced bytes"), 40)
 
+    def changes(self, first_life, error):
+        """Returns the story's lines about files and errors, for a server that cannot restart."""
+        self.script(f"[ $2 ] || {{ {error}; exit 1; }}\n{first_life}; exec sleep 1000")
+        lines = self.told(self.scenario(fault("KILL", 1)))
+        return [re.sub(r"^n1 its process | \(a later error names .*", "", line)
+                for line in lines if re.search(r"a later error|^n1 \| error", line)]
+
+    def test_the_story_shows_who_removed_the_file_that_an_error_names_and_when(self):
+        self.changes("touch base.rdb other; sleep 0.2; rm base.rdb other",
+                     "echo 'base.rdb: No such file'")
+        story = self.sim("explain", "s.txtpb", codes=(1,))
+        self.assertRegex(story, r" 2\d\d\.\d+ ms +n1 +its process rm removes /data/base.rdb "
+                                r"\(a later error names base.rdb\)\n.*kill")
+        self.assertNotIn("/data/other", story)
+        self.assertNotIn("removes", self.sim("run", "--scenario", "s.txtpb", "--trace", "text",
+                                             codes=(1,)).partition("FAIL")[0])
+
+    def test_the_story_shows_each_way_in_which_a_file_goes(self):
+        for life, name, expected in [
+                ("touch a; mv a b", "./a", ["mv renames /data/a to /data/b"]),
+                ("touch a b; mv b a", "'a'", ["mv replaces /data/a by renaming /data/b"]),
+                ("mkdir db; touch db/a; mv db old", "a", ["mv renames /data/db to /data/old"]),
+                ("mkdir db; rmdir db", "/data/db/new", ["rmdir removes /data/db"]),
+                ("touch /tmp/a; rm /tmp/a", "/tmp/a", ["rm removes /tmp/a"]),
+                ("touch a; unlink a; touch a; rm a; touch a", "a",
+                 ["rm removes /data/a", "touch creates /data/a again"])]:
+            with self.subTest(life):
+                self.assertEqual(self.changes(life, f'echo "error: no {name}"')[:-1], expected)
+
+    def test_the_story_leaves_out_files_that_the_error_does_not_mean(self):
+        for life, name in [("mkdir x y; touch x/LOCK; rm x/LOCK", "/data/y/LOCK"),
+                           ("touch rdb base; rm rdb base", "base.rdb"),
+                           ("touch 2; rm 2", "code 2"),
+                           ("mkdir new; touch new/a; mv new db", "/data/db/a")]:
+            with self.subTest(life):
+                self.assertEqual(self.changes(life, f"echo error: {name}"), [f"n1 | error: {name}"])
+        self.assertEqual(self.changes("touch a", "echo error: a is bad; rm a"),
+                         ["n1 | error: a is bad"])
+
+    def test_a_node_is_not_blamed_for_the_file_of_another(self):
+        self.script("""[ $2 ] || { echo error: no base; exit 1; }
+                       [ $1 = 2 ] && touch base && rm base; exec sleep 1000""", count=2)
+        self.assertNotIn("removes", " ".join(self.told(self.scenario(fault("KILL", 1)))))
+        self.assertIn("removes", " ".join(self.told(self.scenario(fault("KILL", 2)))))
+
+    def output(self, script, faults, *flags):
+        """Returns the log lines of a story, each with its time in tenths of a second."""
+        self.script(script)
+        story = self.sim("explain", self.scenario(faults), *flags, codes=(1,))
+        self.assertEqual(times := re.findall(r"(?m)^ *([\d.]+) ms  ", story),
+                         sorted(times, key=float))
+        return [(int(float(at)) // 100, words)
+                for at, words in re.findall(r"(?m)^ *([\d.]+) ms  n1 +\| (.*)", story)]
+
+    def test_each_piece_of_a_line_has_the_time_of_its_write(self):
+        for stream in ("", ">&2", ">>server.log"):
+            with self.subTest(stream):
+                self.assertEqual(self.output(
+                    f"""{{ sleep 0.1; printf 'error: '; printf 'loading '; sleep 0.2; printf fails
+                           sleep 0.2; echo; }} {stream}; exit 1""", ""),
+                    [(1, "error: loading"), (3, "(continued) fails")])
+
+    def test_a_line_without_an_end_comes_before_the_fault_that_cuts_it_short(self):
+        for stream in ("", ">>server.log"):
+            with self.subTest(stream):
+                self.assertEqual(self.output(
+                    f"[ $2 ] || exit 1; sleep 0.1; printf merging {stream}; exec sleep 1000",
+                    fault("KILL", 1), "--all"), [(1, "merging")])
+
+    def test_a_command_has_pieces_too(self):
+        self.write("cluster.txtpb", f"""nodes {{ count: 1 run: "sh -c 'sleep 0.5; exit 1'"
+            prepare: "sh -c 'printf begins; sleep 0.02; echo ends'" }} {IDLE_CLIENT}{TIMES}""")
+        self.assertRegex(self.sim("explain", self.scenario(""), "--all", codes=(1,)),
+                         r" \d\.\d+ ms +n1 +\| prepare: begins\n"
+                         r" +2\d\.\d+ ms +n1 +\| \(continued\) ends\n")
+
+    def test_a_short_story_folds_a_progress_bar(self):
+        script = "for i in 1 2 3 4 5; do sleep 0.1; printf $i; done; echo ' error'; exit 1"
+        first, middle, last = self.output(script, "")
+        self.assertEqual((first, last), ((1, "1"), (5, "(continued) 5 error")))
+        self.assertRegex(str(middle), r"2, '\(continued\) 234 \(3 pieces, until 4\d\d\.\d+ ms\)")
+        self.assertEqual([at for at, _ in self.output(script, "", "--all")], [1, 2, 3, 4, 5])
+
+    @testing.needs("chromedriver")
+    def test_the_report_dates_pieces_and_links_to_a_removal(self):
+        self.script("""[ $2 ] || { echo error: no base; exit 1; }
+                       touch base; sleep 0.1; printf merging; sleep 0.1; rm base; sleep 1000""")
+        self.sim("report", self.scenario(fault("KILL", 1)), "--out", "run.html")
+        browser = Browser()
+        self.addCleanup(browser.close)
+        browser.open(self.folder / "run.html")
+        self.assertEqual(browser.evaluate("Math.floor(printedBy[0][0].at / 100000)"), 1)
+        browser.evaluate("goTo(run.outline.find((row) => textIn(row, 2).includes('removes'))[0])")
+        self.assertIn("rm removes /data/base", browser.text("#details"))
+        self.assertEqual(browser.errors(), [])
+
     def test_different_crashes_are_different_failures(self):
         self.script(TWO_BUGS, count=3)
         vote, entry, same = (self.failure(fault("KILL", node), "--seed", node)

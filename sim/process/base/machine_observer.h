@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "sim/world/program_record.h"
+
 namespace tally::sim {
 
 class MachineObserver {
@@ -25,6 +27,10 @@ class MachineObserver {
   virtual void on_opened(const std::string& /*path*/) {}
   // A power loss has taken a change of these paths. `text` says which.
   virtual void on_lost(const std::vector<std::string>& /*paths*/, const std::string& /*text*/) {}
+  // `change` has no place yet.
+  virtual void on_file_change(const FileChange& /*change*/) {}
+  // A line of output has `size` bytes now. To date the new bytes, the observer adds to `writes`.
+  virtual void on_output(size_t /*size*/, OutputWrites& /*writes*/) {}
   // A call has failed as unknown, unsupported or forbidden, such as "socket (EAFNOSUPPORT)".
   virtual void on_refused(const std::string& /*call*/) {}
 };

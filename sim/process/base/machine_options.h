@@ -14,6 +14,7 @@
 #include "sim/process/base/container.h"
 #include "sim/process/image/image.h"
 #include "sim/world/steps/step.h"
+#include "sim/world/story_place.h"
 
 namespace tally::sim {
 
@@ -94,6 +95,9 @@ struct BusyOrder {
   uint64_t ordinal = 1;
 };
 
+// Gets the output of a command, as MachineOptions::on_line does.
+using CommandReader = std::function<void(std::string_view line, const OutputWrites&)>;
+
 // Where the disk appears, and the image that fills it there, unless the machine's own does.
 using Volumes = std::map<std::string, ImagePtr>;
 
@@ -138,8 +142,9 @@ struct MachineOptions {
   std::function<bool(const std::string& real_path)> hides{};
 
   // The callbacks must not call the machine, except for stack_of() and write_core().
-  // A line, without its end, that a program has written to the descriptor 1 or 2.
-  std::function<void(int descriptor, std::string_view line)> on_line{};
+  // A line, without its end, that a program has written to the descriptor 1 or 2. For its
+  // writes, see MachineObserver::on_output().
+  std::function<void(int descriptor, std::string_view line, const OutputWrites&)> on_line{};
   // The program, and not a command, takes a step. That of kReport has the whole line as its name.
   // If this returns true, run() ends there, and the next one goes on.
   std::function<bool(const NodeStep&)> on_step{};

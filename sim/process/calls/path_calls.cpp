@@ -160,6 +160,7 @@ int sys_unlinkat(const Call& call, int directory, Text path, int flags) {
   require(at.name != "." && at.name != "..", EINVAL);
   call.kernel.files.require_removable(at);
   call.kernel.files.remove(at);
+  call.kernel.files.tell_change(FileChange::kRemove, at);
   return 0;
 }
 

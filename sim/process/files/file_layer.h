@@ -14,6 +14,7 @@ struct Caller {
   const User& user;
   const InodePtr& directory;
   mode_t umask;
+  const std::string& program;
 };
 
 struct FileLayer : KernelBase {

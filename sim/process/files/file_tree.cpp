@@ -10,6 +10,23 @@
 #include "sim/process/tracer/processor.h"
 
 namespace tally::sim::os {
+namespace {
+
+std::string path_of(const Found& at) {
+  return (at.directory->name.empty() ? "" : at.directory->path()) + "/" + at.name;
+}
+
+void add_contents(const Inode& directory, const std::string& path, std::vector<std::string>& all) {
+  constexpr size_t kCountMax = 1000;
+  for (const auto& [name, inode] : directory.entries) {
+    if (all.size() == kCountMax) return;
+    const std::string below = path + "/" + name;
+    all.push_back(below);
+    add_contents(*inode, below, all);
+  }
+}
+
+}  // namespace
 
 std::string Inode::path() const {
   std::string whole = "/" + name;
@@ -189,8 +206,21 @@ void FileTree::link(const Found& at, const InodePtr& inode) {
   }
   set_entry(at, inode);
   notify_link(at, *inode);
+  tell_change(FileChange::kCreate, at);
   kernel_.volume.record_names({{at.directory, at.name, inode}}, "the creation of " + inode->path(),
                               nullptr);
+}
+
+void FileTree::tell_change(FileChange::Kind kind, const Found& at, const Found* to) const {
+  if (!kernel_.has_caller()) return;
+  const std::string& program = kernel_.caller().program;
+  FileChange change{kind, program.substr(program.rfind('/') + 1), path_of(at)};
+  change.is_shared = at.directory->place == Inode::Place::kShared;
+  if (to != nullptr) {
+    change.target = path_of(*to);
+    add_contents(*at.inode, "", change.contents);
+  }
+  kernel_.observer().on_file_change(change);
 }
 
 void FileTree::remove(const Found& at) {
@@ -235,6 +265,8 @@ void FileTree::rename(const Found& from, const Found& to, bool exchanges) {
   set_entry(from, left);
   set_entry(to, from.inode);
   notify_rename(from, to, exchanges, rename_cookie_);
+  const FileChange::Kind kind = replaces ? FileChange::kReplace : FileChange::kRename;
+  tell_change(exchanges ? FileChange::kExchange : kind, from, &to);
   kernel_.volume.record_names(
       {{from.directory, from.name, left}, {to.directory, to.name, from.inode}},
       fmt::format("the renaming of {}/{} to {}", from.directory->path(), from.name,

@@ -5,6 +5,7 @@
 #include "sim/process/base/container.h"
 #include "sim/process/files/inode.h"
 #include "sim/process/files/shared_volumes.h"
+#include "sim/world/program_record.h"
 
 namespace tally::sim::os {
 
@@ -58,6 +59,9 @@ class FileTree {
   void link(const Found& at, const InodePtr& inode);
   void remove(const Found& at);
   void rename(const Found& from, const Found& to, bool exchanges);
+  // Tells the observer that the calling process has changed the name `at`. link() and rename() do
+  // so by themselves. remove() does not, because faults remove files too.
+  void tell_change(FileChange::Kind kind, const Found& at, const Found* to = nullptr) const;
   // Writes as much as there is room for, or throws ENOSPC.
   size_t write(const InodePtr& file, uint64_t offset, std::string_view bytes);
   void resize(const InodePtr& file, uint64_t size);

@@ -73,7 +73,9 @@ void Kernel::power_on(int64_t uptime_s) {
 Caller Kernel::caller() const {
   CHECK(current != nullptr);
   const Process& process = *current->process;
-  return {process.pid, process.user, process.directory, process.umask};
+  // One file can be several programs: Debian's redis-server is a link to redis-check-rdb.
+  const std::string& program = process.arguments.empty() ? process.program : process.arguments[0];
+  return {process.pid, process.user, process.directory, process.umask, program};
 }
 
 void Kernel::add_system_files() { os::add_system_files(*this); }

@@ -171,7 +171,7 @@ struct MappedFile {
 
 // See Machine::start_command().
 struct Command {
-  std::function<void(std::string_view)> on_line;
+  CommandReader on_line;
   int first_pid = 0;
   std::optional<ProgramExit> exit{};
 };

@@ -28,7 +28,7 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
   MachineOptions options{.tcp = &tcp};
   programs.setup.give_files(*launch, options);
   options.files[std::string(kHistoryPath)] = history.edn;
-  options.on_line = [&](int descriptor, std::string_view line) {
+  options.on_line = [&](int descriptor, std::string_view line, const OutputWrites&) {
     byte_count += line.size() + 1;
     if (byte_count > kOutputBytesMax || read_printed_assertion(programs, {Who::kCheck}, line))
       return;

@@ -32,12 +32,12 @@ Time Errand::step(Time now) {
   }
   if (now < due_at_) return due_at_;
   last_lines_.clear();
-  attempt_ = machine.start_command(command_, [this](std::string_view line) { on_line(line); });
+  attempt_ = machine.start_command(command_, [this](const auto&... line) { on_line(line...); });
   due_at_ = now + rules_.attempt_max;
   return now;
 }
 
-void Errand::on_line(std::string_view line) {
+void Errand::on_line(std::string_view line, const OutputWrites& writes) {
   constexpr size_t kLineCount = 8;
   constexpr size_t kLineBytesMax = 300;
   if (trimmed(line).empty() ||
@@ -50,9 +50,7 @@ void Errand::on_line(std::string_view line) {
   }
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
   last_lines_.emplace_back(trimmed(without_colours(line)).substr(0, kLineBytesMax));
-  if (programs_.narrator == nullptr || !rules_.shows_output) return;
-  programs_.narrator->write_log(programs_.now(), programs_.who(program_.number()),
-                                fmt::format("{}: {}", rules_.name, line));
+  if (rules_.shows_output) programs_.write_log(program_.number(), rules_.name + ": ", line, writes);
 }
 
 void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {

@@ -39,7 +39,7 @@ class Errand {
   std::string symptom() const;
 
  private:
-  void on_line(std::string_view line);
+  void on_line(std::string_view line, const OutputWrites& writes);
   void end_attempt(Time now, const std::optional<ProgramExit>& exit);
   std::string output_text() const;
   std::string symptom_or(const std::string& how) const;

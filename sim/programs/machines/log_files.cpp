@@ -60,7 +60,7 @@ bool LogFiles::is_log(const std::string& path) const {
                       : file.style == kTimes && !is_data;
 }
 
-std::vector<LogFiles::Line> LogFiles::take(const TextUse& use) {
+std::vector<LogFiles::Line> LogFiles::take(const TextUse& use, MachineObserver& observer) {
   using enum File::Style;
   constexpr size_t kKeptBytesMax = 16 << 10;
   File& file = files_[use.path];
@@ -80,18 +80,21 @@ std::vector<LogFiles::Line> LogFiles::take(const TextUse& use) {
   std::vector<Line> lines;
   for (const char byte : is_log(use.path) ? use.bytes : "") {
     if (byte == '\n') {
-      lines.push_back({use.path, std::exchange(file.rest, {})});
+      observer.on_output(file.rest.size(), file.writes);
+      lines.push_back({use.path, std::exchange(file.rest, {}), std::exchange(file.writes, {})});
     } else if (file.rest.size() < kKeptBytesMax) {
       file.rest += byte;
     }
   }
+  observer.on_output(file.rest.size(), file.writes);
   return lines;
 }
 
 std::vector<LogFiles::Line> LogFiles::flush() {
   std::vector<Line> lines;
   for (auto& [path, file] : files_) {
-    if (!file.rest.empty() && is_log(path)) lines.push_back({path, std::exchange(file.rest, {})});
+    if (!file.rest.empty() && is_log(path))
+      lines.push_back({path, std::exchange(file.rest, {}), std::exchange(file.writes, {})});
   }
   return lines;
 }

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/process/base/machine_observer.h"
 #include "sim/process/machine.h"
 
 namespace tally::sim {
@@ -17,10 +18,11 @@ class LogFiles {
   struct Line {
     std::string path;
     std::string text;
+    OutputWrites writes;
   };
 
-  // Returns the lines of logs that are complete now.
-  std::vector<Line> take(const TextUse& use);
+  // Returns the lines of logs that are complete now. `observer` dates their writes.
+  std::vector<Line> take(const TextUse& use, MachineObserver& observer);
   // Returns those that have no end yet.
   std::vector<Line> flush();
   // A file may turn out to be data after its first lines.
@@ -35,6 +37,7 @@ class LogFiles {
     std::string writer;
     std::set<std::string, std::less<>> readers;  // programs, like the writer
     std::string rest;                            // has no end yet
+    OutputWrites writes;                         // of `rest`
   };
 
   std::map<std::string, File> files_;

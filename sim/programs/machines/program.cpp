@@ -57,7 +57,7 @@ MachineOptions Program::options(SimDisk* disk) {
   }
   chosen.addresses = programs_.setup.addresses;
   chosen.shared = programs_.shared_volumes;
-  chosen.on_line = [this](int descriptor, std::string_view line) { on_line(descriptor, line); };
+  chosen.on_line = [this](const auto&... line) { on_line(line...); };
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };
   if (programs_.tracing == Tracing::kCalls) chosen.on_call = chosen.on_remark;
   chosen.on_sdk_line = [this](std::string_view line) {
@@ -85,7 +85,7 @@ MachineOptions Program::options(SimDisk* disk) {
   return chosen;
 }
 
-void Program::on_line(int descriptor, std::string_view line) {
+void Program::on_line(int descriptor, std::string_view line, const OutputWrites& writes) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (read_printed_assertion(programs_, programs_.who(number_), line)) return;
   if (number_ >= programs_.node_count()) {
@@ -98,13 +98,13 @@ void Program::on_line(int descriptor, std::string_view line) {
   if (!reader_(descriptor, line) || trimmed(line).empty()) return;
   console_log_.add(programs_.now(), without_colours(line));
   coloured_log_.add(programs_.now(), line);
-  add_to_log(line, /*is_in_file=*/false);
+  add_to_log(line, writes, /*is_in_file=*/false);
 }
 
 void Program::on_text(const TextUse& use) {
   if (use.kind == TextUse::Kind::kPrint) return endings_.add(use.pid, programs_.now(), use.bytes);
   if (!file_listener_) return;
-  for (const LogFiles::Line& line : log_files_.take(use)) {
+  for (const LogFiles::Line& line : log_files_.take(use, recorder_)) {
     if (!use.is_printed && line.text != last_line_.first)
       endings_.add(use.pid, programs_.now(), line.text + "\n");
     on_file_line(line);
@@ -114,7 +114,7 @@ void Program::on_text(const TextUse& use) {
 void Program::on_file_line(const LogFiles::Line& line) {
   if (trimmed(line.text).empty()) return;
   if (last_line_ != std::pair(line.text, false)) file_listener_(line);
-  add_to_log(line.text, /*is_in_file=*/true);
+  add_to_log(line.text, line.writes, /*is_in_file=*/true);
 }
 
 void Program::flush_lines() {
@@ -123,12 +123,11 @@ void Program::flush_lines() {
 }
 
 // Many loggers write each line to a file and to the console.
-void Program::add_to_log(std::string_view line, bool is_in_file) {
+void Program::add_to_log(std::string_view line, const OutputWrites& writes, bool is_in_file) {
   if (last_line_.first == line && last_line_.second != is_in_file) return;
   last_line_ = {std::string(line), is_in_file};
   log_.add(programs_.now(), without_colours(line));
-  if (programs_.narrator == nullptr) return;
-  programs_.narrator->write_log(programs_.now(), programs_.who(number_), line);
+  programs_.write_log(number_, "", line, writes);
 }
 
 bool Program::start(const ProgramStart& command) {

@@ -91,10 +91,10 @@ class Program {
 
  private:
   MachineOptions options(SimDisk* disk);
-  void on_line(int descriptor, std::string_view line);
+  void on_line(int descriptor, std::string_view line, const OutputWrites& writes);
   void on_text(const TextUse& use);
   void on_file_line(const LogFiles::Line& line);
-  void add_to_log(std::string_view line, bool is_in_file);
+  void add_to_log(std::string_view line, const OutputWrites& writes, bool is_in_file);
   void on_death(const Death& death);
   VirtualTime end_began_at() const;
 

@@ -32,6 +32,7 @@ struct Programs {
   const FaultRunner& faults;
   Findings& findings;
   Narrator* narrator = nullptr;  // null if the run is not traced
+  const Story* story = nullptr;  // null if the run records none
   std::vector<Program*> all = {};
   bool is_booting = true;    // until the first command of a template, or else the test
   VirtualTime test_begin{};  // when the cluster was ready
@@ -40,6 +41,7 @@ struct Programs {
   std::shared_ptr<os::SharedVolumes> shared_volumes = std::make_shared<os::SharedVolumes>();
   bool reads_half_lines = false;  // which the end of the run has cut short
   std::vector<CoreFile> cores = {};
+  mutable uint64_t last_ordinal = 0;  // see TraceLine::ordinal; it has no influence on the run
 
   VirtualTime now() const { return env.queue.now(); }
   int64_t plan_ms() const { return (now() - test_begin - plan_delay) / ms(1); }
@@ -51,6 +53,11 @@ struct Programs {
   void say(uint32_t number, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const {
     say(who(number), text, kind);
   }
+  // Traces a line that a program has printed, after `label`. It may have any bytes.
+  void write_log(uint32_t number, std::string_view label, std::string_view line,
+                 const OutputWrites& writes) const;
+  // Returns the place of what a program does now. REQUIRES: there is a `story`.
+  StoryPlace next_place() const { return {now(), story->event_count(), ++last_ordinal}; }
   VirtualTime calm_until() const { return test_begin + setup.calm_start(env.params); }
 };
 

@@ -59,6 +59,19 @@ void Recorder::on_lost(const std::vector<std::string>& paths, const std::string&
   record_.losses.push_back({programs_.now(), paths, printable(text)});
 }
 
+void Recorder::on_file_change(const FileChange& change) {
+  if (programs_.story == nullptr) return;
+  if (change.kind == FileChange::kCreate && !changed_paths_.contains(change.path)) return;
+  changed_paths_.insert(change.path);
+  for (const std::string& below : change.contents) changed_paths_.insert(change.path + below);
+  record_.file_changes.emplace_back(change).place = programs_.next_place();
+}
+
+void Recorder::on_output(size_t size, OutputWrites& writes) {
+  if (programs_.story == nullptr || size == (writes.empty() ? 0 : writes.back().end)) return;
+  writes.push_back({programs_.next_place(), size});
+}
+
 void Recorder::add_to(RunResult& result) const {
   if (number_ >= programs_.node_count()) return;
   result.programs.resize(programs_.node_count());

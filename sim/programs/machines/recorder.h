@@ -48,6 +48,8 @@ class Recorder final : public MachineObserver {
   void on_synced(uint64_t bytes) override;
   void on_opened(const std::string& path) override;
   void on_lost(const std::vector<std::string>& paths, const std::string& text) override;
+  void on_file_change(const FileChange& change) override;
+  void on_output(size_t size, OutputWrites& writes) override;
   void on_refused(const std::string& call) override { ++refused_[call]; }
 
   const Programs& programs_;
@@ -60,6 +62,7 @@ class Recorder final : public MachineObserver {
   std::map<uint32_t, uint64_t> sent_bytes_;  // by the receiving node
   std::map<std::string, uint64_t> refused_;
   VirtualTime opened_at_{};
+  std::set<std::string> changed_paths_;  // those in ProgramRecord::file_changes
   NodeActivity counts_;
   ProgramRecord record_;
 };

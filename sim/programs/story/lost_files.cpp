@@ -4,33 +4,21 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <cctype>
 #include <set>
 #include <span>
 #include <tuple>
 
 #include "core/text.h"
 #include "sim/explain/program_log.h"
+#include "sim/programs/story/file_mentions.h"
 
 namespace tally::sim {
 namespace {
 
 using FileLoss = ProgramRecord::Loss;
 
-// True if the text has the last part of the path, and not only within a longer name.
 bool names_file(std::string_view text, std::string_view path) {
-  const std::string_view name = path.substr(path.rfind('/') + 1);
-  const auto continues = [&](size_t at) {
-    return at < text.size() && (std::isalnum(static_cast<unsigned char>(text[at])) != 0 ||
-                                text[at] == '_' || text[at] == '-');
-  };
-  for (size_t at = text.find(name); at != text.npos; at = text.find(name, at + 1)) {
-    const size_t end = at + name.size();
-    const bool has_more = continues(end) || text.substr(end).starts_with('/') ||
-                          (text.substr(end).starts_with('.') && continues(end + 1));
-    if (!continues(at - 1) && !has_more) return true;
-  }
-  return false;
+  return !std::ranges::all_of(mentions_of(path, text), &FileMention::has_slash);
 }
 
 bool lies_in(const FileLoss& loss, const FileLoss& directory) {

@@ -14,7 +14,9 @@
 #include "sim/explain/story_text.h"
 #include "sim/programs/story/log_steps.h"
 #include "sim/programs/story/lost_files.h"
+#include "sim/programs/story/removed_files.h"
 #include "sim/programs/story/short_lines.h"
+#include "sim/world/output_pieces.h"
 
 namespace tally::sim {
 namespace {
@@ -227,6 +229,19 @@ void add_unanswered_writes(const std::vector<RequestRecord>& all, VirtualTime en
   }
 }
 
+// `lines` are those of `all` that the story shows. They may have lost the end of a long path.
+void add_removals(const RunResult& result, std::vector<TraceLine> all, bool is_short,
+                  std::vector<TraceLine>& lines) {
+  constexpr ptrdiff_t kShortCountMax = 6;
+  std::set<uint64_t> shown;
+  for (const TraceLine& line : lines) shown.insert(line.ordinal);
+  std::erase_if(all, [&](const TraceLine& line) { return !shown.contains(line.ordinal); });
+  std::vector<TraceLine> removals = removal_lines(result.programs, all, result.violation->message);
+  if (is_short && std::ssize(removals) > kShortCountMax)
+    removals.erase(removals.begin(), removals.end() - kShortCountMax);
+  insert_lines(std::move(removals), lines);
+}
+
 }  // namespace
 
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
@@ -250,9 +265,10 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
   const VirtualTime end = result.violates(Oracle::kTest) && result.scene
                               ? result.scene->at
                               : VirtualTime(Duration(violation_ns(result, story)));
+  move_to_last_pieces(end, lines);
   std::erase_if(lines,
                 [&](const TraceLine& line) { return line.at > end || is_node_name_line(line); });
-  const size_t count = lines.size();
+  std::vector<TraceLine> all = lines;
   if (line_count_max > 0) fold_lost_files(result.programs, lines);
   std::vector<InvolvedRequest> involved = involved_requests(result);
   add_unanswered_writes(result.requests, end, involved);
@@ -269,9 +285,14 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
     drop_idle_phases(result.violation->oracle, story, lines);
     join_requests(result.requests, lines);
   }
+  // The lines that follow are not in the trace, so they raise both counts of the heading.
+  const auto hidden_count = std::ssize(all) - std::ssize(lines);
+  add_removals(result, std::move(all), line_count_max > 0, lines);
+  split_into_pieces(/*folds=*/line_count_max > 0, lines);
   return {lines,
           fmt::format("{} of the {} lines up to the violation{}. '|' marks a program's log.\n",
-                      lines.size(), count, line_count_max == 0 ? "" : " (--all shows all)")};
+                      lines.size(), std::ssize(lines) + hidden_count,
+                      line_count_max == 0 ? "" : " (--all shows all)")};
 }
 
 }  // namespace tally::sim

@@ -25,12 +25,17 @@ std::string_view without_timestamp(std::string_view log) {
   return end == log.npos ? log : log.substr(end);
 }
 
-std::string short_log(const TraceLine& line) {
-  std::string text(without_timestamp(without_colours(line.words)));
-  size_t size = is_error(line) ? 280 : 135;  // about four lines of a story, or two
+std::string short_words(std::string_view words, size_t size) {
+  std::string text(without_timestamp(without_colours(words)));
   if (text.size() <= size) return text;
   while ((text[size] & 0xC0) == 0x80) --size;  // within a character of UTF-8
   return text.substr(0, size) + "...";
+}
+
+void shorten_log(TraceLine& line) {
+  const size_t size = is_error(line) ? 280 : 135;  // about four lines of a story, or two
+  line.words = short_words(line.words, size);
+  for (TraceLine::Piece& piece : line.pieces) piece.words = short_words(piece.words, size);
 }
 
 // Counts from the start of a program, at `start`, to the next start on its node.
@@ -70,7 +75,7 @@ std::vector<TraceLine> short_lines(const std::vector<TraceLine>& lines,
         line.words += fmt::format(" ({} hidden)", counted(count, "log line"));
     }
     if (!is_shown[i]) continue;
-    if (line.is_log()) line.words = short_log(line);
+    if (line.is_log()) shorten_log(line);
     story.push_back(std::move(line));
   }
   return story;

@@ -126,10 +126,12 @@ TEST(LogFiles, AreToldFromData) {
                {"/data/items", "12:00:01 FATAL\n", false, kSync}};
   for (const auto& one : cases) {
     LogFiles files;
-    files.take({kAppend, 7, "db", one.path, one.line});
-    files.take({kRead, 8, "tail", one.path});
-    files.take({one.then, 7, "db", one.path});
-    EXPECT_EQ(files.take({kAppend, 7, "db", one.path, one.line}).size(), one.is_log ? 1U : 0U)
+    MachineObserver nobody;
+    files.take({kAppend, 7, "db", one.path, one.line}, nobody);
+    files.take({kRead, 8, "tail", one.path}, nobody);
+    files.take({one.then, 7, "db", one.path}, nobody);
+    EXPECT_EQ(files.take({kAppend, 7, "db", one.path, one.line}, nobody).size(),
+              one.is_log ? 1U : 0U)
         << one.path << " " << one.line;
   }
 }
