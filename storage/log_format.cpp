@@ -68,6 +68,11 @@ std::optional<uint64_t> segment_number(std::string_view name) {
   return number && *number > 0 && *number <= kSegmentNumberMax ? number : std::nullopt;
 }
 
+bool is_segment_file(std::string_view name) {
+  if (name.ends_with(".new")) name = name.substr(0, name.rfind('.'));
+  return segment_number(name).has_value();
+}
+
 std::string bookmark_name(uint64_t batch) { return name_with_number("bookmark-", batch); }
 
 uint64_t bookmarked_batch(std::string_view name) {

@@ -97,6 +97,8 @@ std::string segment_temporary_name(uint64_t number);  // 1 gives "wal-0000000000
 // or is only a segment's temporary name. Also returns nullopt if the number is 0 or implausibly
 // high (above 2^62).
 std::optional<uint64_t> segment_number(std::string_view name);
+// Returns true for the name of a segment, and for its temporary name.
+bool is_segment_file(std::string_view name);
 
 // A log without its newest segment looks like a shorter log. So the name of an empty file, the
 // bookmark, has the number of a durable batch in that segment. Renaming it needs neither space nor

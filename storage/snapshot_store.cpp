@@ -49,6 +49,10 @@ std::optional<LogIndex> snapshot_index(std::string_view name) {
   return index ? std::optional(LogIndex(*index)) : std::nullopt;
 }
 
+bool is_snapshot_file(std::string_view name) {
+  return name == kTemporaryName || snapshot_index(name);
+}
+
 std::string parse_snapshot_header(const RecordView& record, SnapshotContent& content) {
   const auto word = [&](size_t i) {
     return get_little_endian<uint64_t>(record.payload.data() + i * kHeaderWordBytes);

@@ -33,6 +33,8 @@ std::string snapshot_name(LogIndex last);  // 1 gives "snapshot-0000000000000001
 // Returns the log index in the name of a snapshot file, such as 1 for "snapshot-0000000000000001".
 // Returns nullopt for every other name.
 std::optional<LogIndex> snapshot_index(std::string_view name);
+// Returns true for the name of a snapshot, and for that of an unfinished one.
+bool is_snapshot_file(std::string_view name);
 
 // The content of a snapshot file, as parse_snapshot() returns it.
 struct SnapshotContent {

@@ -467,9 +467,10 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
                    const UnsafeRecoverFlags& flags) {
   const Console& console = cluster.console;
   Survivor survivor(platform, cluster);
-  const Listing below = platform.list_directories(flags.directory);
-  const bool is_parent = !has_node_file(platform, flags.directory) &&
-                         std::ranges::count(below.names, cluster.group) > 0;
+  const Listing below = has_node_file(platform, flags.directory)
+                            ? Listing()
+                            : platform.list_directories(flags.directory);
+  const bool is_parent = std::ranges::count(below.names, cluster.group) > 0;
   const std::string directory = flags.directory + (is_parent ? "/" + cluster.group : "");
   std::string error = below.error.empty() ? survivor.open(directory, flags.segment_bytes)
                                           : flags.directory + ": " + below.error;

@@ -116,7 +116,7 @@ void begin_log(RestoredState& state, size_t rank, Duration wall_time) {
 }
 
 bool is_restored_file(const std::string& name) {
-  return name.starts_with("wal") || name.starts_with("snapshot") || bookmarked_batch(name) != 0;
+  return is_segment_file(name) || is_snapshot_file(name) || bookmarked_batch(name) != 0;
 }
 
 // Knows whether an operation is under way. A Wal prepares files in the background, and must not be

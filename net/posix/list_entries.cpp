@@ -36,7 +36,7 @@ Listing list_entries(int at_fd, const std::string& path, mode_t type) {
     struct stat status {};
     if (fstatat(fd, entry->d_name, &status, 0) == 0) {
       if ((status.st_mode & S_IFMT) == type) listing.names.emplace_back(name);
-    } else if (errno != ENOENT) {
+    } else if (errno != ENOENT && (type == S_IFDIR || DataDirectory::is_own_file(name))) {
       listing.error = errno_text(fmt::format("stat of {} failed", name));
     }
   }

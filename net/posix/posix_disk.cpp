@@ -194,6 +194,7 @@ bool PosixDisk::lock() {
   // would read this data and treat it as durable, although it would be lost in a power failure. So
   // sync all files first.
   for (const std::string& file : list()) {
+    if (!is_own_file(file)) continue;
     name = file;
     const int each = openat(directory_fd_, file.c_str(), O_RDWR | O_CLOEXEC);
     if (each < 0) return fail();

@@ -468,13 +468,6 @@ std::string groups_error(const ServerOptions& options) {
   return parse_groups(options.groups, groups);
 }
 
-// Returns true if --groups accepts this name. The rules are strict, because the name of a group
-// becomes the name of a directory.
-bool is_group_name(std::string_view name) {
-  return !name.empty() && name.size() <= kGroupNameBytesMax &&
-         name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") == std::string_view::npos;
-}
-
 // Returns the parts of `text` between its commas, without spaces at their ends.
 std::vector<std::string_view> split_list(std::string_view text) {
   std::vector<std::string_view> parts;
@@ -744,6 +737,11 @@ std::string parse_members(const std::string& text, std::vector<PeerAddress>& mem
     members.push_back({NodeId(id), std::string(address)});
   }
   return members_error(members);
+}
+
+bool is_group_name(std::string_view name) {
+  return !name.empty() && name.size() <= kGroupNameBytesMax &&
+         name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_") == std::string_view::npos;
 }
 
 std::string parse_groups(const std::string& text, std::vector<GroupOption>& groups) {

@@ -169,6 +169,9 @@ struct GroupOption {
   std::string name;
   Kind kind = Kind::kCustom;
 };
+// Returns true if --groups accepts this name. The rules are strict, because the name of a group
+// becomes the name of a directory.
+bool is_group_name(std::string_view name);
 // Parses a list of groups, such as "counter=counters,metadata=records", and stores it in `groups`.
 // Returns an empty string on success, and otherwise an error message.
 std::string parse_groups(const std::string& text, std::vector<GroupOption>& groups);

@@ -155,7 +155,16 @@ std::string GroupDirectory::create() {
   const Listing below = platform_.list_directories(path_);
   if (!below.error.empty()) return fmt::format("{}: {}", path_, below.error);
   for (const std::string& other : below.names) {
-    if (!has_node_file(platform_, fmt::format("{}/{}", path_, other))) continue;
+    // No group can be called lost+found, which only root may enter.
+    if (!is_group_name(other)) continue;
+    const FileContent file = platform_.read_file(fmt::format("{}/{}/NODE", path_, other));
+    if (file.status == FileContent::Status::kNotFound) continue;
+    if (file.status == FileContent::Status::kFailed) {
+      return fmt::format(
+          "{}/{} may contain the data of a group, but cannot be read: {}. Give this node a "
+          "directory of its own",
+          path_, other, file.error);
+    }
     return fmt::format(
         "{} contains no data for the group '{}', but it does contain data for the group '{}'. "
         "Check the names in --groups",

@@ -40,7 +40,8 @@ std::unique_ptr<StateMachine> make_machine(GroupOption::Kind kind, const StateMa
 std::string prepare_parent_directory(Platform& platform, const std::string& path) {
   const OpenedDirectory opened = platform.open_directory(path);
   if (opened.directory == nullptr) return opened.error;
-  const std::vector<std::string> files = opened.directory->list();
+  std::vector<std::string> files = opened.directory->list();
+  std::erase_if(files, [](const std::string& file) { return !DataDirectory::is_own_file(file); });
   if (const std::string error = opened.directory->lookup_error(); !error.empty()) {
     return fmt::format("{}: {}", path, error);
   }

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "core/check.h"
+#include "storage/log_format.h"
+#include "storage/snapshot_store.h"
 
 namespace tally {
 namespace {
@@ -12,6 +14,16 @@ namespace {
 std::string temporary_name(std::string_view file) { return std::string(file) + ".new"; }
 
 }  // namespace
+
+bool DataDirectory::is_own_file(std::string_view file) {
+  constexpr std::string_view kNames[] = {
+      "NODE",          "REFUSED",      kDescriptionFile,   "LOCK",
+      "migrated-NODE", "migrated-log", "migrated-snapshot"};
+  return is_segment_file(file) || is_snapshot_file(file) || bookmarked_batch(file) != 0 ||
+         std::ranges::any_of(kNames, [&](std::string_view name) {
+           return file == name || file == temporary_name(name);
+         });
+}
 
 bool DataDirectory::is_changing(std::string_view file) const {
   return std::any_of(changes_.begin(), changes_.end(),

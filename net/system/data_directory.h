@@ -36,6 +36,9 @@ class DataDirectory : public Disk {
   static bool is_dispensable(std::string_view file) {
     return file == kDescriptionFile || file.ends_with(".new");
   }
+  // Returns true if a node may have written a file with this name. Other files may belong to other
+  // users, so a node neither opens nor removes them.
+  static bool is_own_file(std::string_view file);
   // Returns true if the file system has no inode for another file.
   virtual bool lacks_inodes() { return false; }
   // Drops the operations that have not begun. Afterwards, nothing is reported, and the buffers of

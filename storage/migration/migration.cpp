@@ -131,9 +131,6 @@ std::optional<NewNodeFile> new_node_file(std::string_view old) {
 
 // ---- The steps
 
-bool is_snapshot(std::string_view name) { return name.starts_with("snapshot"); }
-bool is_segment(std::string_view name) { return name.starts_with("wal-"); }
-
 // The functions that return bool return false after a failure, which error_ then describes.
 class Migration final : private DiskClient {
  public:
@@ -226,10 +223,10 @@ class Migration final : private DiskClient {
         error_ = fmt::format("{} cannot be read. Check the disk", kStagedSnapshot);
         return false;
       }
-      if (!replace(is_snapshot, kStagedSnapshot, snapshot_name(LogIndex(header.index))))
+      if (!replace(is_snapshot_file, kStagedSnapshot, snapshot_name(LogIndex(header.index))))
         return false;
     }
-    return !exists(kStagedLog) || replace(is_segment, kStagedLog, segment_name(1));
+    return !exists(kStagedLog) || replace(is_segment_file, kStagedLog, segment_name(1));
   }
 
   bool replace(bool (*is_old)(std::string_view), std::string_view staged, std::string_view name) {

@@ -17,6 +17,8 @@ from cluster import FAST, SHORT_TIMEOUTS, Cluster, expect, expect_within, wait_f
 import testing
 
 BIN = testing.BIN
+# Without its capabilities, root has to obey the permissions of files too.
+UNPRIVILEGED = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if os.geteuid() == 0 else ()
 
 
 def on_an_odd_system(test):
@@ -242,6 +244,25 @@ def test_a_service_manager_hears_when_the_node_is_ready_and_when_it_stops():
                     manager.setblocking(False)
                     with contextlib.suppress(BlockingIOError):
                         expect(manager.recv(100) != b"READY=1", "ready after a failed start")
+
+
+def test_a_node_touches_only_its_own_files():
+    for groups in (), ("--groups", "counter,other"):
+        cluster = Cluster(BIN, nodes=1, flags=(*FAST, *groups), entry=UNPRIVILEGED)
+        data = cluster.data(1)
+        data.mkdir()
+        (data / "lost+found").mkdir(mode=0)
+        with cluster:
+            cluster.wait_leader()
+            cluster.ctl("inc", "hits")
+            cluster.stop(1)
+            for name in "NODE.saved", "wal-copies.tar", "aquota.user":
+                (data / name).touch(mode=0)
+            (data / "link").symlink_to("lost+found/file")
+            cluster.start(1)
+            cluster.wait_leader()
+            expect(cluster.ctl("inc", "hits").stdout == "2\n", "the node has its data")
+            (data / "lost+found").rmdir()
 
 
 if __name__ == "__main__":
