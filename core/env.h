@@ -59,6 +59,8 @@ enum class DiskStatus : uint8_t {
 };
 std::string_view to_string(DiskStatus status);
 
+inline constexpr uint64_t kUnknownFreeBytes = UINT64_MAX;
+
 // Identifies one asynchronous call of Disk. The caller chooses this number, and gets it back in
 // DiskClient::on_disk_done() when the call is complete.
 using DiskToken = uint64_t;
@@ -135,7 +137,8 @@ class Disk {
   virtual void remove(std::string_view file, DiskToken token) = 0;
   // Makes the names of all files durable, after files were created, renamed or removed.
   virtual void sync_directory(DiskToken token) = 0;
-  // Returns how many bytes are free on the disk. This call is synchronous.
+  // Returns how many bytes are free on the disk, or kUnknownFreeBytes if the file system reports no
+  // size. Only kNoSpace then shows that the disk is full. This call is synchronous.
   virtual uint64_t free_bytes() = 0;
 };
 

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/env.h"
 #include "core/limits.h"
 #include "core/text.h"
 #include "net/admin/health.h"
@@ -87,12 +88,13 @@ std::string node_json(const NodeAnswer& answer) {
       status.sessions(), status.sessions_max(), status.keys(), status.keys_max(), status.waiting(),
       status.counters_max(), status.sessions_per_address_max(), status.sessions_refused(),
       status.connections(), status.connections_without_tls(), status.insecure(),
-      status.disk_free_bytes(), status.disk_full(), status.disk_needed_bytes(),
-      status.quorum_full(), status.distrusted() == 0 ? "null" : std::to_string(status.distrusted()),
-      status.repairing(), status.repair_index(),
-      status.damage().empty() ? "null" : json_string(status.damage()), status.sync_count(),
-      status.uptime_ms(), status.state_hash(), json_string(status.commit()), status.wire_version(),
-      status.group_wire_version(), status.priority(), identity_json(status),
+      status.disk_free_bytes() == kUnknownFreeBytes ? "null"
+                                                    : std::to_string(status.disk_free_bytes()),
+      status.disk_full(), status.disk_needed_bytes(), status.quorum_full(),
+      status.distrusted() == 0 ? "null" : std::to_string(status.distrusted()), status.repairing(),
+      status.repair_index(), status.damage().empty() ? "null" : json_string(status.damage()),
+      status.sync_count(), status.uptime_ms(), status.state_hash(), json_string(status.commit()),
+      status.wire_version(), status.group_wire_version(), status.priority(), identity_json(status),
       status.not_ready().empty() ? "null" : json_string(status.not_ready()),
       status.certificate_expires_at() == 0 ? "null"
                                            : std::to_string(status.certificate_expires_at()),
@@ -281,6 +283,7 @@ std::vector<std::string> table_lines(const std::vector<std::vector<std::string>>
 }
 
 std::string bytes_text(uint64_t bytes) {
+  if (bytes == kUnknownFreeBytes) return "-";
   if (bytes < 10'000'000'000) return fmt::format("{} MB", bytes / 1'000'000);
   return fmt::format("{} GB", bytes / 1'000'000'000);
 }
@@ -305,10 +308,12 @@ std::string warnings_text(const net::Status& status) {
         status.id(),
         status.durable_index() == 0 ? ". It cannot vote either, so stop no other node" : "");
   } else if (status.disk_full()) {
-    text += fmt::format(
-        "node {}: disk full: it cannot store increments until {} bytes are free (free now: {} "
-        "bytes)\n",
-        status.id(), status.disk_needed_bytes(), status.disk_free_bytes());
+    text +=
+        fmt::format("node {}: disk full: it cannot store increments until {} bytes are free{}\n",
+                    status.id(), status.disk_needed_bytes(),
+                    status.disk_free_bytes() == kUnknownFreeBytes
+                        ? ""
+                        : fmt::format(" (free now: {} bytes)", status.disk_free_bytes()));
   }
   if (status.disk_stalled_seconds() > 0) {
     text += fmt::format(

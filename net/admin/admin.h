@@ -49,7 +49,7 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
 // `width`. The columns in `left` are left-aligned, and the others right-aligned.
 std::vector<std::string> table_lines(const std::vector<std::vector<std::string>>& rows,
                                      const std::set<size_t>& left, size_t width);
-// Returns a size for people, such as "120 MB".
+// Returns a size for people, such as "120 MB", or "-" for kUnknownFreeBytes.
 std::string bytes_text(uint64_t bytes);
 // Returns a short text that says how the leader is replicating its log to `node`:
 // - "probe", "pipeline", "snapshot" or "repair": the current mode of replication.

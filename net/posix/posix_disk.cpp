@@ -225,7 +225,12 @@ std::string PosixDisk::find_lost_file() {
 
 uint64_t PosixDisk::free_bytes() {
   struct statvfs status {};
-  if (fstatvfs(directory_fd_, &status) != 0) fail_lookup(errno_text("statvfs failed"));
+  if (fstatvfs(directory_fd_, &status) != 0 && errno != ENOSYS) {
+    fail_lookup(errno_text("statvfs failed"));
+    return 0;
+  }
+  // statfs(2) gives 0 for what a file system does not define, as in a tmpfs without a limit.
+  if (status.f_blocks == 0 || status.f_frsize == 0) return kUnknownFreeBytes;
   return static_cast<uint64_t>(status.f_bavail) * status.f_frsize;
 }
 

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "net/server/readiness.h"
+
 namespace tally {
 namespace {
 
@@ -61,9 +63,9 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
     if (note.kind == NoteKind::disk_full && directory.disk().lacks_inodes()) {
       line("warning", "writes are refused until inodes are free in " + directory.path());
     } else if (note.kind == NoteKind::disk_full) {
-      line("warning",
-           fmt::format("writes are refused until {} bytes are free in {}; only {} are free now",
-                       wal.room_needed_bytes(), directory.path(), directory.disk().free_bytes()));
+      line("warning", fmt::format("writes are refused until {} bytes are free in {}{}",
+                                  wal.room_needed_bytes(), directory.path(),
+                                  free_now_text(directory.disk().free_bytes())));
     }
   }
   if (!node.last_obstacle().empty()) {

@@ -6,6 +6,7 @@
 #include <chrono>
 #include <vector>
 
+#include "core/env.h"
 #include "core/raft/patience.h"
 #include "core/text.h"
 
@@ -17,6 +18,10 @@ constexpr Duration kLagMax = std::chrono::milliseconds(900);
 constexpr std::chrono::seconds kStallMin{3};
 
 }  // namespace
+
+std::string free_now_text(uint64_t free_bytes) {
+  return free_bytes == kUnknownFreeBytes ? "" : fmt::format("; only {} are free now", free_bytes);
+}
 
 void Readiness::on_commit_index(NodeId peer, LogIndex index, Time now) {
   Commits& commits = commits_.try_emplace(peer, Commits{index, index, now}).first->second;
@@ -70,9 +75,8 @@ std::string Readiness::problem(const net::Status& status) const {
   if (status.applied_index() == 0) return "no log entry has been applied yet";
   if (status.lacks_inodes()) return "the disk is full: writes are refused until inodes are free";
   if (status.disk_full()) {
-    return fmt::format(
-        "the disk is full: writes are refused until {} bytes are free; only {} are free now",
-        status.disk_needed_bytes(), status.disk_free_bytes());
+    return fmt::format("the disk is full: writes are refused until {} bytes are free{}",
+                       status.disk_needed_bytes(), free_now_text(status.disk_free_bytes()));
   }
   if (status.quorum_full()) {
     return "writes are refused because too many voters have a full disk or do not answer";

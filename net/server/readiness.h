@@ -9,6 +9,9 @@
 
 namespace tally {
 
+// Returns the end of a sentence about a full disk, which is empty for kUnknownFreeBytes.
+std::string free_now_text(uint64_t free_bytes);
+
 class Readiness {
  public:
   // A peer has reported its commit index.

@@ -117,6 +117,15 @@ def test_a_disk_without_inodes_is_full():
         expect(cluster.ctl("inc", "hits").stdout == "6\n", "writes go on")
 
 
+def test_a_disk_without_a_size_is_not_full():
+    with odd_cluster(nodes=1) as (cluster, odd):
+        (odd / "no_size").touch()
+        expect(status_of(cluster, 1)["disk_free_bytes"] is None, "status names a size")
+        for _ in range(4):
+            begin_segment(cluster, 1)
+        expect(cluster.metric('tally_notes_total{note="disk_full"') == 0, "the disk was full")
+
+
 def test_a_repair_that_waits_compacts_its_log():
     flags = (*FLAGS, "--snapshot-log-bytes", "20000", "--kept-log-bytes", "0")
     with Cluster(BIN, nodes=5, flags=flags) as cluster:

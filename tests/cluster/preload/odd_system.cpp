@@ -5,9 +5,10 @@
 //   frozen       calls that change a file do not return, as during fsfreeze
 //   full         writing the file NODE fails with ENOSPC if the data contains this file's text
 //   no_inodes    no file can be created, and statvfs() says that no inode is free
-//   bad_stat     fstatat() fails with EIO for the name in line 1, after as many calls as line 2
-//   says bad_readdir  the same for readdir(), when it comes to that name NAME.test    line N has
-//   the addresses that look-up N of this name finds, with spaces between
+//   no_size      statvfs() reports no blocks at all, as for a tmpfs without a limit
+//   bad_stat     fstatat() fails with EIO for the name in line 1, after line 2's number of calls
+//   bad_readdir  the same for readdir(), when it comes to that name
+//   NAME.test    line N has the addresses that look-up N of this name finds, with spaces between
 //                them. The last line also serves later look-ups. An empty line is a failure
 #include <dirent.h>
 #include <dlfcn.h>
@@ -138,6 +139,7 @@ int fstatvfs(int fd, struct statvfs* status) {
     status->f_files = 100;
     status->f_ffree = status->f_favail = 0;
   }
+  if (result == 0 && is_on("no_size")) status->f_blocks = status->f_bfree = status->f_bavail = 0;
   return result;
 }
 
