@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -32,32 +33,25 @@ uint64_t used_bytes(std::string_view bytes) {
   return end;
 }
 
-// A node with a damaged log needs help from other nodes to repair it. This function returns a
-// message that explains this to the operator.
-std::string_view repair_advice(const HardState& hard_state) {
-  return hard_state.voted_for == kForgottenVote
-             ? "the term and the vote are also lost, so the node will be repaired as soon as all "
-               "other voters answer. Leave its files as they are"
-             : "the node will be repaired as soon as a quorum of the other nodes answers. Leave "
-               "its files as they are";
-}
-
 std::string describe(const EntryMark& mark) {
   return fmt::format("index {} term {}", mark.index.value(), mark.term.value());
 }
 
 class LogRecovery {
  public:
-  LogRecovery(Disk& disk, const Identity& expected, uint64_t segment_bytes, uint64_t known_batch)
+  // Ignores the segments before `first_segment`.
+  LogRecovery(Disk& disk, const Identity& expected, uint64_t segment_bytes, uint64_t known_batch,
+              uint64_t first_segment = 1)
       : disk_(disk),
         expected_(expected),
         segment_bytes_(segment_bytes),
-        known_batch_(known_batch) {}
+        known_batch_(known_batch),
+        first_segment_(first_segment) {}
 
   Recovered run(LogTail& tail);
-  // Reads the newest log whose files have numbers below `segment_end` up to its first damage. Sets
-  // `segment_end` to the number of its first file, or to 0 if no older log exists.
-  Recovered read_beginning(uint64_t& segment_end);
+  // Calls `visit` for each stretch of valid batches that follow each other. Behind damage, the
+  // entries before a stretch are unknown, and it has entries only if they begin by `covered` + 1.
+  void for_each_stretch(LogIndex covered, const std::function<void(Recovered&)>& visit);
 
  private:
   // What is known about one segment file.
@@ -110,7 +104,7 @@ class LogRecovery {
 
   // The steps of recovery. If a step returns false, the outcome is already decided, and the
   // following steps are not needed.
-  bool read_headers(uint64_t segment_end = UINT64_MAX);
+  bool read_headers();
   void read_header(SegmentFile& file);
   void check_identity(const SegmentFile& file);
   bool check_chain();
@@ -133,6 +127,7 @@ class LogRecovery {
   BatchStatus parse_batch(LogPosition at, uint64_t limit);
   BatchStatus parse_body(std::string_view body);
   void apply_batch();
+  bool read_own_record(LogPosition at, RecordView& record) const;
   void scan_sync_claims(SegmentFile& file, uint64_t from);
   void report_torn_write(const SegmentFile& file, uint64_t offset, uint64_t bytes);
   static std::string missing_segment_text(const SegmentFile& file);
@@ -143,6 +138,7 @@ class LogRecovery {
   const Identity& expected_;
   const uint64_t segment_bytes_;
   const uint64_t known_batch_;
+  const uint64_t first_segment_;
 
   Recovered result_;
   Damage damage_;
@@ -208,29 +204,53 @@ Recovered LogRecovery::run(LogTail& tail) {
   if (!is_intact) {
     set_damage_message();
     prepare_repair(tail);
+    tail.damaged_segment = segment_number(damage_.file).value_or(1);
   } else if (!repairing_) {
     result_.outcome = chain_.empty() ? Recovered::Outcome::kEmpty : Recovered::Outcome::kIntact;
     if (newest_marker_.end() == end_) tail.marked_vote = newest_marker_.hard_state;
   } else {
     result_.outcome = Recovered::Outcome::kDamaged;
-    result_.message = fmt::format(
-        "the log was damaged earlier, and its repair is not complete yet{}{}; {}",
-        result_.message.empty() ? "" : "; ", result_.message, repair_advice(result_.hard_state));
+    result_.message =
+        fmt::format("the log was damaged earlier, and its repair is not complete yet{}{}",
+                    result_.message.empty() ? "" : "; ", result_.message);
   }
   tail.last_batch = std::max({last_batch_, newest_batch_, known_batch_});
   for (size_t i = 0; i < first_log_file_; ++i) tail.obsolete.push_back(files_[i].number);
   return std::move(result_);
 }
 
-Recovered LogRecovery::read_beginning(uint64_t& segment_end) {
-  read_headers(segment_end);
-  segment_end = first_log_file_ == 0 ? 0 : files_[first_log_file_].number;
-  for (size_t i = first_log_file_; i < files_.size(); ++i) {
-    if (files_[i].has_valid_header) chain_.push_back(i);
+void LogRecovery::for_each_stretch(LogIndex covered, const std::function<void(Recovered&)>& visit) {
+  const auto begin_stretch = [&](const EntryMark& base) {
+    visit(result_);
+    result_.base = last_entry_ = base;
+    result_.entries.clear();
+    last_batch_ = 0;
+  };
+  read_headers();
+  for (const SegmentFile& file : files_) {
+    if (file.has_valid_header) {
+      if (file.header.previous_end != end_ || file.header.last != last_entry_) {
+        begin_stretch(file.header.last);
+      }
+      end_ = {file.number, kSegmentRecordBytes};
+    }
+    read_file_start(file, file.size);
+    for (LogPosition at{file.number, kSegmentRecordBytes}; at.offset < content_.size();) {
+      RecordView record;
+      BatchHeader header;
+      if (read_own_record(at, record) && to_batch_header(record, header)) {
+        if (at != end_) begin_stretch({covered, Term(0), LogTime(0)});
+        end_ = at;
+        result_.hard_state = header.hard_state;
+        if (parse_batch(at, content_.size()) == BatchStatus::kValid) {
+          apply_batch();
+          end_.offset += batch_bytes_;
+        }
+      }
+      at = std::max(end_, LogPosition{file.number, at.offset + kRecordAlignment});
+    }
   }
-  // A segment that does not continue the previous one ends the replay, like any other damage.
-  for (size_t i = 0; i < chain_.size() && replay_segment(i);) ++i;
-  return std::move(result_);
+  visit(result_);
 }
 
 // ---- Handling a damaged log ----
@@ -303,7 +323,6 @@ void LogRecovery::prepare_repair(LogTail& tail) {
   result_.entries.clear();
   result_.hard_state = newest_hard_state_;
   if (votes_lost) result_.hard_state.voted_for = kForgottenVote;
-  result_.message += fmt::format("; {}", repair_advice(result_.hard_state));
   result_.identity = expected_;
   tail.needs_new_log = true;
   tail.last_segment = files_.empty() ? 0 : files_.back().number;
@@ -376,10 +395,10 @@ bool LogRecovery::mark_refused(std::string reason) {
 
 // ---- Which files are the log ----
 
-bool LogRecovery::read_headers(uint64_t segment_end) {
+bool LogRecovery::read_headers() {
   for (const std::string& name : disk_.list()) {
     const std::optional<uint64_t> number = segment_number(name);
-    if (!number || *number >= segment_end) continue;
+    if (!number || *number < first_segment_) continue;
     SegmentFile file;
     file.number = *number;
     file.name = name;
@@ -738,27 +757,29 @@ bool LogRecovery::looks_torn(uint64_t offset) const {
   return is_blank_header(batch.substr(0, kBatchRecordBytes)) || has_blank_sector(batch, offset);
 }
 
+// Returns true if content_ has a batch header or a marker at `at`. A search for them also passes
+// over clients' commands, which could contain a forged record. So a record is accepted only if it
+// contains its own position and the id of the data directory. Clients do not know this id.
+inline bool LogRecovery::read_own_record(LogPosition at, RecordView& record) const {
+  if (at.offset + kMarkerRecordBytes > content_.size()) return false;
+  const char* bytes = content_.data() + at.offset;
+  const auto type = static_cast<RecordType>(bytes[kRecordTypeAt]);
+  if (type != RecordType::kBatch && type != RecordType::kMarker) return false;
+  if (get_little_endian<uint64_t>(bytes + kRecordIndexAt) != at.segment) return false;
+  if (get_little_endian<uint64_t>(bytes + kRecordTermAt) != at.offset) return false;
+  size_t consumed = 0;
+  const std::string_view rest = std::string_view(content_).substr(at.offset, kBatchRecordBytes);
+  return read_record(rest, record, consumed) == RecordStatus::kOk &&
+         record.log_time_ns == expected_.directory_id;
+}
+
 // Finds out how far the log is known to have been synced, and stores the result in sync_claim_.
 // Batch headers and markers contain a position up to which the log had been synced. The function
 // searches content_ for them from the offset `from` on, and keeps the highest position.
-//
-// The search also passes over clients' commands, which could contain a forged record. So a record
-// is accepted only if it contains its own file offset and the id of the data directory. Clients do
-// not know this id.
 void LogRecovery::scan_sync_claims(SegmentFile& file, uint64_t from) {
-  const char* const content = content_.data();
-  const uint64_t size = content_.size();
-  for (uint64_t at = from; at + kMarkerRecordBytes <= size; at += kRecordAlignment) {
-    const char* bytes = content + at;
-    const auto type = static_cast<RecordType>(bytes[kRecordTypeAt]);
-    if (type != RecordType::kBatch && type != RecordType::kMarker) continue;
-    if (get_little_endian<uint64_t>(bytes + kRecordIndexAt) != file.number) continue;
-    if (get_little_endian<uint64_t>(bytes + kRecordTermAt) != at) continue;
+  for (uint64_t at = from; at < content_.size(); at += kRecordAlignment) {
     RecordView record;
-    size_t consumed = 0;
-    const std::string_view rest(bytes, std::min<uint64_t>(kBatchRecordBytes, size - at));
-    if (read_record(rest, record, consumed) != RecordStatus::kOk) continue;
-    if (record.log_time_ns != expected_.directory_id) continue;
+    if (!read_own_record({file.number, at}, record)) continue;
     LogPosition synced_up_to;
     if (BatchHeader header; to_batch_header(record, header)) {
       if (header.synced_up_to > header.position) continue;
@@ -878,17 +899,16 @@ std::vector<Entry> undamaged_entries(Disk& disk, const Identity& expected,
                            : std::pair(entries.back().term, entries.back().index);
   };
   std::vector<Entry> best;
-  for (uint64_t segment_end = UINT64_MAX; segment_end != 0;) {
-    Recovered log = LogRecovery(disk, expected, 0, 0).read_beginning(segment_end);
-    if (log.base.index > snapshot_last.index) continue;
+  LogRecovery(disk, expected, 0, 0).for_each_stretch(snapshot_last.index, [&](Recovered& log) {
+    if (log.base.index > snapshot_last.index) return;
     const uint64_t covered = snapshot_last.index - log.base.index;
-    if (covered >= log.entries.size()) continue;
+    if (covered >= log.entries.size()) return;
     const Term term = covered == 0 ? log.base.term : log.entries[covered - 1].term;
-    if (term != snapshot_last.term) continue;
+    if (term != snapshot_last.term) return;
     log.entries.erase(log.entries.begin(),
                       log.entries.begin() + static_cast<std::ptrdiff_t>(covered));
     if (end_of(log.entries) > end_of(best)) best = std::move(log.entries);
-  }
+  });
   return best;
 }
 
@@ -908,7 +928,49 @@ LogTail tail_for_new_log(LogTail&& tail) {
   return fresh;
 }
 
+// Returns true if the term of the entry before `log` is unknown.
+bool lacks_base(const Recovered& log) {
+  return log.base.index > LogIndex(0) && log.base.term == Term(0);
+}
+
+// Compaction leaves no base of an unknown term at the snapshot's end (see note_replacement()). So a
+// file is missing then, and that must not pass for a conflict, which would drop all entries.
+bool has_gap_between(LogIndex snapshot_last, const Recovered& log) {
+  return snapshot_last < log.base.index + (lacks_base(log) ? 1 : 0);
+}
+
 }  // namespace
+
+void skip_covered_damage(Disk& disk, const Identity& expected, uint64_t segment_bytes,
+                         uint64_t known_batch, LogTail& tail, Recovered& result) {
+  if (!tail.needs_new_log) return;
+  const LogIndex covered = result.snapshot ? result.snapshot->last.index : LogIndex(0);
+  const std::vector<uint64_t>& segments = tail.obsolete;
+  uint64_t damaged_segment = tail.damaged_segment;
+  for (size_t first = 1; first < segments.size(); ++first) {
+    if (segments[first] < damaged_segment) continue;
+    LogTail rest_tail;
+    Recovered rest =
+        LogRecovery(disk, expected, segment_bytes, known_batch, segments[first]).run(rest_tail);
+    damaged_segment = rest_tail.damaged_segment;
+    if (rest_tail.needs_new_log) continue;
+    // A log that was lost as a whole begins again with segment 1. So the later segments are not
+    // always the newer ones.
+    const bool is_newest = rest_tail.end_batch > 0 && rest_tail.last_batch >= tail.last_batch;
+    if (!is_newest || has_gap_between(covered, rest)) return;
+    rest.message =
+        fmt::format("ignored the segments before {}, which the log no longer needs: {}{}{}",
+                    segment_name(segments[first]), result.message, rest.message.empty() ? "" : "; ",
+                    rest.message);
+    rest.snapshot = result.snapshot;
+    rest.pieces = std::move(result.pieces);
+    rest_tail.obsolete.insert(rest_tail.obsolete.begin(), segments.begin(),
+                              segments.begin() + static_cast<std::ptrdiff_t>(first));
+    result = std::move(rest);
+    tail = std::move(rest_tail);
+    return;
+  }
+}
 
 // The snapshot must cover `index` itself, because recovery cannot know the term of the entry
 // before.
@@ -929,20 +991,16 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.base = snapshot_last;
     return;
   }
-  // Compaction leaves no base of an unknown term at the snapshot's end (see note_replacement()). So
-  // a file is missing then, and that must not pass for a conflict, which would drop all entries.
-  const bool lacks_base = result.base.index > LogIndex(0) && result.base.term == Term(0);
-  if (snapshot_last.index < result.base.index + (lacks_base ? 1 : 0)) {
+  if (has_gap_between(snapshot_last.index, result)) {
     // The log must continue where the snapshot ends, but here there is a gap. For example, the
     // snapshot ends at entry 100 and the log starts at entry 151, so entries 101 to 150 are lost.
     result.outcome = Recovered::Outcome::kDamaged;
     result.message = fmt::format(
-        "{}: the log begins after index {}, and no snapshot covers the earlier entries{}{}; {}",
+        "{}: the log begins after index {}, and no snapshot covers the earlier entries{}{}",
         tail.first_segment > 1
             ? "a snapshot or " + segment_name(tail.first_segment - 1) + " is missing"
             : snapshot_name(result.base.index) + " is missing",
-        result.base.index.value(), damage.empty() ? "" : ": ", damage,
-        repair_advice(result.hard_state));
+        result.base.index.value(), damage.empty() ? "" : ": ", damage);
     result.base = snapshot_last;
     result.entries.clear();
     result.torn_bytes = 0;
@@ -965,10 +1023,9 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.outcome = Recovered::Outcome::kDamaged;
     result.hard_state = {snapshot_last.term, kForgottenVote};
     result.message =
-        fmt::format("there is a snapshot {}, but the log is missing; {}",
+        fmt::format("there is a snapshot {}, but the log is missing",
                     result.snapshot ? fmt::format("up to entry {}", snapshot_last.index.value())
-                                    : "that is unusable",
-                    repair_advice(result.hard_state));
+                                    : "that is unusable");
     result.identity = expected;
     result.base = snapshot_last;
     tail = tail_for_new_log(std::move(tail));
@@ -988,7 +1045,7 @@ void reconcile_with_snapshot(const Identity& expected, const std::string& damage
     result.base = snapshot_last;
     result.entries.clear();
     tail.needs_reset = true;
-  } else if (lacks_base) {
+  } else if (lacks_base(result)) {
     // If the log starts at entry 51, Raft needs the term of entry 50. Here, that term is unknown.
     // But a snapshot records the term of its last entry, say entry 80. So drop the entries that the
     // snapshot covers, and start the log at entry 81.

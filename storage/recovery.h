@@ -73,8 +73,10 @@ struct LogTail {
   // True if the log is damaged, so the next write must start a fresh log instead of appending to
   // the old one.
   bool needs_new_log = false;
-  // A node replaces a damaged log with a new one, but keeps the old files until the repair is
-  // complete. These are the numbers of the old files.
+  // In that case, the segment in which the first damage was found.
+  uint64_t damaged_segment = 0;
+  // The numbers of the files that are no part of the log, in ascending order: those of a damaged
+  // log, and those that skip_covered_damage() has left out. They stay until no repair is under way.
   std::vector<uint64_t> obsolete;
 };
 
@@ -93,7 +95,14 @@ uint64_t find_bookmark(Disk& disk);
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// For a forced recovery: returns the entries that lie between the snapshot and the first damage.
+// Recovers a damaged log again, without the segments up to the damage. If the rest is undamaged and
+// continues the snapshot in `result`, or begins with entry 1, it replaces `result` and `tail`.
+// Compaction could have left the same files, so the node has lost nothing. The other arguments are
+// those of recover_log().
+void skip_covered_damage(Disk& disk, const Identity& expected, uint64_t segment_bytes,
+                         uint64_t known_batch, LogTail& tail, Recovered& result);
+
+// For a forced recovery: returns the entries that lie between the snapshot and the next damage.
 // `snapshot_last` is the last entry of the newest readable snapshot, or empty. If an unfinished
 // repair has left several logs, takes the one whose last such entry is the newest.
 std::vector<Entry> undamaged_entries(Disk& disk, const Identity& expected,

@@ -27,6 +27,16 @@ void check_recovered(const Recovered& result, const LogTail& tail) {
   CHECK(tail.capacity == 0 && tail.segments.empty() && !result.message.empty());
 }
 
+// A node with a damaged log needs help from other nodes to repair it. This function returns a
+// message that explains this to the operator.
+std::string_view repair_advice(const HardState& hard_state) {
+  return hard_state.voted_for == kForgottenVote
+             ? "the term and the vote are also lost, so the node will be repaired as soon as all "
+               "other voters answer. Leave its files as they are"
+             : "the node will be repaired as soon as a quorum of the other nodes answers. Leave "
+               "its files as they are";
+}
+
 }  // namespace
 
 Wal::Wal(Disk& disk, const WalConfig& config)
@@ -54,19 +64,22 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   const uint64_t known_batch = std::max(config_.known_batch, bookmark_);
   result = recover_log(disk_, expected, file_bytes_, known_batch, tail);
   if (result.outcome == Recovered::Outcome::kRefused) return result;
-  const HardState logged = result.hard_state;
-  const bool has_marked_vote = is_later_vote(tail.marked_vote, logged);
-  if (has_marked_vote) result.hard_state = unlogged_vote_.emplace(tail.marked_vote);
   const std::string damage = snapshots_.recover(expected, result);
+  if (result.outcome == Recovered::Outcome::kRefused) return result;
+  skip_covered_damage(disk_, expected, file_bytes_, known_batch, tail, result);
   if (!disk_.lookup_error().empty()) {
     result.outcome = Recovered::Outcome::kRefused;
     result.message = disk_.lookup_error();
   }
   if (result.outcome == Recovered::Outcome::kRefused) return result;
+  const HardState logged = result.hard_state;
+  const bool has_marked_vote = is_later_vote(tail.marked_vote, logged);
+  if (has_marked_vote) result.hard_state = unlogged_vote_.emplace(tail.marked_vote);
   reconcile_with_snapshot(expected, damage, tail, result);
   check_recovered(result, tail);
   writable_ = true;
   repairing_ = result.outcome == Recovered::Outcome::kDamaged;
+  if (repairing_) result.message += fmt::format("; {}", repair_advice(result.hard_state));
   needs_new_log_ = tail.needs_new_log;
 
   identity_ = expected;

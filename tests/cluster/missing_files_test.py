@@ -4,6 +4,7 @@
 import contextlib
 import os
 import pathlib
+import shutil
 import tempfile
 import time
 
@@ -69,6 +70,28 @@ def test_a_node_without_its_newest_segment_is_not_elected():
         cluster.start(leader)
         cluster.wait_equal()
         expect(cluster.ctl("get", "hits").stdout == "150\n", "increments are lost")
+
+
+def test_segments_that_a_copy_has_left_over_are_removed():
+    with Cluster(BIN, flags=(*FLAGS, "--kept-log-bytes", "0")) as cluster:
+        cluster.ctl("inc", "hits", "100")
+        cluster.wait_equal()
+        first = "wal-0000000000000001"
+        for node in cluster.ids:
+            shutil.copy(cluster.data(node) / first, cluster.home / f"copy{node}")
+        while min(segments(cluster, node)[0].name for node in cluster.ids) < "wal-0000000000000003":
+            write(cluster, 500)
+            cluster.ctl("snapshot")
+        cluster.ctl("inc", "hits", "50")
+        for node in cluster.ids:
+            cluster.stop(node)
+            shutil.copy(cluster.home / f"copy{node}", cluster.data(node) / first)
+        for node in cluster.ids:
+            cluster.start(node)
+        expect(cluster.ctl("get", "hits").stdout == "150\n", "increments are lost")
+        for node in cluster.ids:
+            cluster.wait_log(node, "ignored the segments before")
+        wait_for(lambda: not list(cluster.home.glob(f"data*/{first}")), "the removal")
 
 
 def test_an_error_is_not_taken_for_a_missing_file():

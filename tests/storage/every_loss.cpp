@@ -13,7 +13,8 @@ uint64_t Survivors::operator()(DiskAspect aspect, uint64_t sector) const {
   return (sectors >> sector % 2 & 1) != 0 ? UINT64_MAX : 0;
 }
 
-void EveryLoss::judge(DiskWorld& world, const Promises& promises, const std::string& story) {
+void EveryLoss::judge(DiskWorld& world, const Promises& promises, const std::string& story,
+                      const std::vector<SimDisk::Files>& earlier) {
   promises_ = promises;
   story_ = story;
   const auto usual = world.choose;
@@ -24,7 +25,9 @@ void EveryLoss::judge(DiskWorld& world, const Promises& promises, const std::str
       world.choose = Survivors{sectors, names};
       SimDisk disk = world.disk;
       disk.crash();
-      judge_losses(disk.copy());
+      const SimDisk::Files files = disk.copy();
+      judge_losses(files);
+      for (const SimDisk::Files& copy : earlier) judge_leftovers(files, copy);
       if (disk.losses().names_lost == world.disk.losses().names_lost) break;
     }
     promises_.may_lack_marker = true;
@@ -32,7 +35,7 @@ void EveryLoss::judge(DiskWorld& world, const Promises& promises, const std::str
   world.choose = usual;
 }
 
-void EveryLoss::judge_losses(SimDisk::Files files) {
+bool EveryLoss::is_new_case(const SimDisk::Files& files) {
   const std::hash<std::string> hash_of;
   uint64_t hash = draw(hash_of(promises_.terms), promises_.batch, promises_.vote.term.value(),
                        static_cast<uint64_t>(promises_.repair), uint64_t{promises_.has_loss});
@@ -40,15 +43,41 @@ void EveryLoss::judge_losses(SimDisk::Files files) {
     if (!name.ends_with(".new")) hash += draw(hash_of(name), hash_of(bytes));
   }
   // What has passed without the excuse passes with it.
-  if (judged_.contains(hash) || !judged_.insert(hash + promises_.may_lack_marker).second) return;
-  judge_recovery(files, Loss::kNone, "");
+  return !judged_.contains(hash) && judged_.insert(hash + promises_.may_lack_marker).second;
+}
+
+void EveryLoss::judge_leftovers(SimDisk::Files files, const SimDisk::Files& earlier) {
+  const size_t count = files.size();
+  for (const auto& file : earlier) {
+    const auto has_name = [&](const auto& each) { return each.first == file.first; };
+    if (std::ranges::none_of(files, has_name)) files.push_back(file);
+  }
+  if (files.size() == count || promises_.has_loss) return;
+  // The hash must differ from that of a real disk with these files, whose losses are judged too.
+  files.emplace_back("leftovers", "");
+  if (is_new_case(files)) judge_recovery(files, Loss::kLeftovers, "", /*has_everything=*/true);
+}
+
+// Compaction removes a segment only after all older segments.
+bool EveryLoss::is_whole_without(SimDisk::Files files, const std::string& file) {
+  std::erase_if(files, [&](const auto& each) {
+    return each.first == file ||
+           (segment_number(file) && segment_number(each.first) && each.first < file);
+  });
+  return recover(files, promises_.batch).outcome == Recovered::Outcome::kIntact;
+}
+
+void EveryLoss::judge_losses(SimDisk::Files files) {
+  if (!is_new_case(files)) return;
+  judge_recovery(files, Loss::kNone, "", /*has_everything=*/!promises_.has_loss);
   if (promises_.has_loss) return;
   for (auto& file : files) {
     const auto [name, bytes] = file;
     if (name.ends_with(".new")) continue;
+    const bool is_needless = is_whole_without(files, name);
     const auto judge_with = [&, whole = bytes](std::string left, Loss loss) {
       file.second = std::move(left);
-      if (file.second != whole) judge_recovery(files, loss, file.first);
+      if (file.second != whole) judge_recovery(files, loss, file.first, is_needless);
     };
     judge_with(std::string(bytes.size(), '\0'), Loss::kZeros);
     for (size_t at = 0; at < bytes.size(); at += kSectorBytes) {
@@ -60,29 +89,36 @@ void EveryLoss::judge_losses(SimDisk::Files files) {
       judge_with(flipped, Loss::kFlippedBit);
     }
     file = {"lost+found", bytes};
-    judge_recovery(files, Loss::kMissing, name);
+    judge_recovery(files, Loss::kMissing, name, is_needless);
     file.first = name;
   }
 }
 
-void EveryLoss::judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file) {
+Recovered EveryLoss::recover(const SimDisk::Files& files, uint64_t known_batch) {
   ++recovery_count_;
   copy_.disk.restore(files);
-  // The newest NODE must raise no false alarm, and the oldest one must hide no loss.
   WalConfig config = config_;
-  config.known_batch = promises_.has_loss ? 1 : loss == Loss::kNone ? promises_.batch : 0;
-  const Recovered found = Wal(copy_.disk, config).recover(kSmallWorldOwner, nullptr);
-  const char* rule = broken_rule(found, loss);
+  config.known_batch = known_batch;
+  return Wal(copy_.disk, config).recover(kSmallWorldOwner, nullptr);
+}
+
+void EveryLoss::judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file,
+                               bool has_everything) {
+  // The newest NODE must raise no false alarm, and the oldest one must hide no loss.
+  const bool is_loss = loss != Loss::kNone && loss != Loss::kLeftovers;
+  const Recovered found = recover(files, promises_.has_loss ? 1 : is_loss ? 0 : promises_.batch);
+  const char* rule = broken_rule(found, loss, has_everything);
   if (rule == nullptr) return;
-  constexpr const char* kLosses[] = {"no loss",   "missing ",           "all zeros in ",
-                                     "a cut in ", "a blank sector in ", "a flipped bit in "};
+  constexpr const char* kLosses[] = {"no loss",          "leftovers", "missing ",
+                                     "all zeros in ",    "a cut in ", "a blank sector in ",
+                                     "a flipped bit in "};
   std::string& shortest = findings_[fmt::format("{}{}: {}", kLosses[static_cast<size_t>(loss)],
                                                 file.substr(0, file.find('-')), rule)];
   const std::string story = fmt::format("{}; {} {}", story_, file, found.message);
   if (shortest.empty() || story.size() < shortest.size()) shortest = story;
 }
 
-const char* EveryLoss::broken_rule(const Recovered& found, Loss loss) {
+const char* EveryLoss::broken_rule(const Recovered& found, Loss loss, bool has_everything) {
   using Repair = Promises::Repair;
   if (found.outcome == Recovered::Outcome::kRefused) return "the directory is refused";
   const bool is_whole = found.outcome != Recovered::Outcome::kDamaged;
@@ -93,7 +129,7 @@ const char* EveryLoss::broken_rule(const Recovered& found, Loss loss) {
   }
   if (is_whole && promises_.repair == Repair::kGoesOn) return "the repair is forgotten";
   if (!is_whole) {
-    if (loss != Loss::kNone || promises_.has_loss) return nullptr;
+    if (!has_everything) return nullptr;
     if (promises_.repair == Repair::kNone) return "a false alarm";
   }
   const uint64_t base = found.base.index.value();

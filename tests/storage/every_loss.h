@@ -1,15 +1,17 @@
 // EveryLoss recovers copies of a disk: after a kill and after each kind of power loss, and then
 // with each single loss of a file, of its end, or of a sector.
 //
-// It has one rule: a node that calls itself whole has all that it has acknowledged, with its term
-// and vote. So that a node cannot keep the rule by never being whole, a disk without a loss must
-// be.
+// It has two rules:
+// - A node that calls itself whole has all that it has acknowledged, with its term and vote.
+// - A node that has everything calls itself whole: without a loss, with a loss in a file that it
+//   can do without, and beside files that it has removed earlier.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <string>
 #include <unordered_set>
+#include <vector>
 
 #include "storage/wal.h"
 #include "tests/storage/disk_world.h"
@@ -46,7 +48,9 @@ class EveryLoss {
  public:
   explicit EveryLoss(const WalConfig& config) : config_(config) {}
 
-  void judge(DiskWorld& world, const Promises& promises, const std::string& story);
+  // `earlier` has older copies of the disk. A second pass of rsync leaves their removed files.
+  void judge(DiskWorld& world, const Promises& promises, const std::string& story,
+             const std::vector<SimDisk::Files>& earlier);
 
   const WalConfig& config() const { return config_; }
   // Each kind of broken rule, with its shortest story.
@@ -56,11 +60,24 @@ class EveryLoss {
   uint64_t excused_count() const { return excused_count_; }
 
  private:
-  enum class Loss : uint8_t { kNone, kMissing, kZeros, kCut, kBlankSector, kFlippedBit };
+  enum class Loss : uint8_t {
+    kNone,
+    kLeftovers,
+    kMissing,
+    kZeros,
+    kCut,
+    kBlankSector,
+    kFlippedBit
+  };
 
   void judge_losses(SimDisk::Files files);
-  void judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file);
-  const char* broken_rule(const Recovered& found, Loss loss);
+  void judge_leftovers(SimDisk::Files files, const SimDisk::Files& earlier);
+  bool is_new_case(const SimDisk::Files& files);
+  bool is_whole_without(SimDisk::Files files, const std::string& file);
+  Recovered recover(const SimDisk::Files& files, uint64_t known_batch);
+  void judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file,
+                      bool has_everything);
+  const char* broken_rule(const Recovered& found, Loss loss, bool has_everything);
 
   const WalConfig config_;
   DiskWorld copy_{0};

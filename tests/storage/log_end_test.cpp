@@ -51,6 +51,13 @@ class LogEnd : public testing::Test, private StorageClient {
     write(
         {{}, {{LogIndex(count_), kVote.term, LogTime(count_), EntryType::kCommand, Bytes(data)}}});
   }
+  void take_snapshot(const EntryMark& last) {
+    wal_->begin_snapshot(last);
+    wal_->write_piece("state");
+    world_.run();
+    wal_->finish_snapshot();
+    world_.run();
+  }
   void lose_power() { world_.disk.restore(at_acknowledgement_); }
   void fill(uint64_t offset, uint64_t bytes, char byte) {
     world_.poke(segment_name(1), offset, std::string(bytes, byte));
@@ -240,6 +247,46 @@ TEST_F(LogEnd, AForcedRecoveryFindsTheEntriesBeforeTheDamageEvenDuringARepair) {
   ASSERT_EQ(rest.size(), undamaged_count - 10);
   EXPECT_EQ(rest.front().index, LogIndex(11));
   EXPECT_TRUE(undamaged_entries(world_.disk, kIdentity, {LogIndex(10), Term(9), {}}).empty());
+}
+
+TEST_F(LogEnd, AForcedRecoveryIgnoresDamageInSegmentsThatTheSnapshotCovers) {
+  while (wal_->end().segment < 3) append();
+  const EntryMark covered{LogIndex(count_), kVote.term, LogTime(count_)};
+  for (int i = 0; i < 5; ++i) append();
+  world_.flip(segment_name(3), last_begin_ + 100, 1);
+  world_.flip(segment_name(1), 1000, 1);
+  EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, covered).size(), 4u);
+  world_.disk.lose_file(segment_name(2));
+  EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, covered).size(), 4u);
+}
+
+TEST_F(LogEnd, AForcedRecoveryIgnoresCoveredDamageWithinASegment) {
+  const EntryMark covered{LogIndex(28), kVote.term, LogTime(28)};
+  const uint64_t batch_bytes = wal_->end().offset - last_begin_;
+  fill(0, kBlockBytes, '\0');
+  world_.flip(segment_name(1), last_begin_ - 3 * batch_bytes + 100, 1);  // entry 27
+  EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, covered).size(), 2u);
+  // Without entry 28, nothing shows that the later entries continue this snapshot.
+  world_.flip(segment_name(1), last_begin_ - 2 * batch_bytes + 100, 1);
+  EXPECT_TRUE(undamaged_entries(world_.disk, kIdentity, covered).empty());
+}
+
+TEST_F(LogEnd, LeftoversOfALostLogDoNotReplaceTheNewLog) {
+  while (wal_->end().segment < 3) append();
+  const sim::SimDisk::Files old_files = world_.disk.copy();
+  const EntryMark covered{LogIndex(count_), kVote.term, LogTime(count_)};
+  const uint64_t old_batch = wal_->durable_batch();
+  for (const std::string& file : world_.disk.list()) world_.disk.lose_file(file);
+  config_.known_batch = old_batch;
+  start();
+  take_snapshot(covered);
+  write({.hard_state = kVote, .entries = {}, .reset = covered, .completes_repair = true});
+  append();
+  world_.disk.lose_file(bookmark_name(find_bookmark(world_.disk)));
+  for (const auto& [name, bytes] : old_files) {
+    if (name == segment_name(3)) world_.poke_new(name, bytes);
+  }
+  EXPECT_EQ(start().outcome, Outcome::kDamaged);
 }
 
 }  // namespace

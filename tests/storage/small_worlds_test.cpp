@@ -43,6 +43,7 @@ class SmallWorld final : private StorageClient {
       story_ += fmt::format(" ({} after {} calls)",
                             kTroubleNames[static_cast<size_t>(move.trouble)], move.calls_before);
     }
+    copies_.push_back(world_.disk.copy());
     move_ = move;
     is_judged_ = is_judged;
     if (!(this->*move.operation.run)() || move_.trouble != Trouble::kNone) return false;
@@ -95,7 +96,9 @@ class SmallWorld final : private StorageClient {
     config.known_batch = std::min<uint64_t>(promises_.batch, 1);
     const Recovered found = wal_.emplace(world_.disk, config).recover(kSmallWorldOwner, this);
     judge();
-    terms_.assign(found.base.index.value(), static_cast<char>(found.base.term.value()));
+    // Compacted entries keep their terms, because leftover files may bring them back.
+    terms_.resize(found.base.index.value(), static_cast<char>(found.base.term.value()));
+    if (!terms_.empty()) terms_.back() = static_cast<char>(found.base.term.value());
     for (const Entry& entry : found.entries) terms_ += static_cast<char>(entry.term.value());
     vote_ = {std::max(vote_.term, found.hard_state.term), found.hard_state.voted_for};
     next_repair_ = found.outcome == Recovered::Outcome::kDamaged ? Repair::kGoesOn : Repair::kNone;
@@ -137,6 +140,7 @@ class SmallWorld final : private StorageClient {
     promises_.terms = terms_;
   }
   bool lose(const std::string& prefix) {
+    copies_.clear();  // the files that they have are lost, and not left over
     world_.disk.lock();
     for (const std::string& file : world_.disk.list()) {
       if (!file.starts_with(prefix)) continue;
@@ -193,7 +197,8 @@ class SmallWorld final : private StorageClient {
   }
   // The same move without trouble has shown all disks before the trouble.
   void judge() {
-    if (is_judged_ && move_.trouble == Trouble::kNone) judge_.judge(world_, promises_, story_);
+    if (is_judged_ && move_.trouble == Trouble::kNone)
+      judge_.judge(world_, promises_, story_, copies_);
   }
 
   void on_storage_done(bool durable, const std::string& /*error*/) override {
@@ -216,6 +221,7 @@ class SmallWorld final : private StorageClient {
   EveryLoss& judge_;
   DiskWorld world_{0};
   std::optional<Wal> wal_;
+  std::vector<SimDisk::Files> copies_;  // from before each move
   Promises promises_;
   // These three become promises when the write under way is durable.
   std::string terms_;
