@@ -156,7 +156,7 @@ void print_table(const ClusterFlags& flags, const std::vector<NodeAnswer>& answe
     if (!answer.error.empty()) {
       row[2] = answer.foreign ? "foreign" : "unreachable";
       errors += fmt::format("node {}: {}\n", answer.id.value(), answer.error);
-      if (!answer.foreign) errors += outsider;
+      if (!answer.foreign) errors += outsider.empty() ? absence_advice(answer, leader) : outsider;
       continue;
     }
     const net::Status& status = answer.message.status();
@@ -171,13 +171,15 @@ void print_table(const ClusterFlags& flags, const std::vector<NodeAnswer>& answe
     row[10] = std::to_string(status.waiting());
     row[11] = bytes_text(status.disk_free_bytes());
     row[12] = std::to_string(status.wire_version());
-    errors += warnings_text(status) + outsider;
+    errors += warnings_text(status) + outsider + absence_advice(answer, leader);
   }
   for (const std::string& line : table_lines(rows, /*left=*/{1, 2}, std::string::npos)) {
     flags.console.print("{}\n", line);
   }
   // Between two clusters, the reasons for refusals blame the wrong nodes.
-  if (mixed_clusters_text(answers).empty()) errors += refused_nodes_text(answers);
+  if (mixed_clusters_text(answers).empty()) {
+    errors += refused_nodes_text(answers) + tolerance_text(answers);
+  }
   flags.console.print("{}", errors);
 }
 
@@ -328,8 +330,9 @@ std::string warnings_text(const net::Status& status) {
         status.id(), status.sync_us() / 1000);
   }
   if (status.overloaded() && status.role() != "leader") {
-    text += fmt::format("node {}: overloaded: it has refused {} since its start, some just now\n",
-                        status.id(), counted(status.shed_requests(), "request"));
+    text += fmt::format(
+        "node {}: overloaded: it has refused {} since its start, some just now. Send less\n",
+        status.id(), counted(status.shed_requests(), "request"));
   } else if (status.overloaded()) {
     text += fmt::format(
         "node {}: overloaded: a commit takes {} ms, the queue of {} is {} ms long, and it has "
@@ -346,7 +349,7 @@ std::string warnings_text(const net::Status& status) {
   if (status.quorum_full()) {
     text += fmt::format(
         "node {}: is the leader, but refuses increments because a majority of the nodes have full "
-        "disks\n",
+        "disks. Free some space on them\n",
         status.id());
   }
   if (status.role() == "leader" && 5 * status.counters() >= 4 * status.counters_max()) {
@@ -362,18 +365,20 @@ std::string warnings_text(const net::Status& status) {
   // time to act before the cluster refuses new sessions (at 90 %) or new keys (at 95 %). See
   // core/limits.h.
   if (status.role() == "leader" && 5 * status.sessions() >= 4 * status.sessions_max()) {
-    text += fmt::format("node {}: {} of {} sessions are open (--sessions-max): {}\n", status.id(),
-                        status.sessions(), status.sessions_max(),
-                        status.sessions() < usable_sessions(status.sessions_max())
-                            ? "new clients will be refused when 90 % are open"
-                            : "new clients are refused until some sessions end");
+    text += fmt::format(
+        "node {}: {} of {} sessions are open (--sessions-max): {}. Raise the limit on all nodes\n",
+        status.id(), status.sessions(), status.sessions_max(),
+        status.sessions() < usable_sessions(status.sessions_max())
+            ? "new clients will be refused when 90 % are open"
+            : "new clients are refused until some sessions end");
   }
   if (status.role() == "leader" && 5 * status.keys() >= 4 * status.keys_max()) {
-    text += fmt::format("node {}: {} of {} keys are in use (--keys-max): {}\n", status.id(),
-                        status.keys(), status.keys_max(),
-                        status.keys() < usable_keys(status.keys_max())
-                            ? "increments with new keys will be refused when 95 % are in use"
-                            : "increments with new keys are refused until some keys expire");
+    text += fmt::format(
+        "node {}: {} of {} keys are in use (--keys-max): {}. Raise the limit on all nodes\n",
+        status.id(), status.keys(), status.keys_max(),
+        status.keys() < usable_keys(status.keys_max())
+            ? "increments with new keys will be refused when 95 % are in use"
+            : "increments with new keys are refused until some keys expire");
   }
   if (!status.obstacle().empty()) {
     text += fmt::format(
@@ -398,8 +403,10 @@ std::string warnings_text(const net::Status& status) {
         status.id(), hours == 0 ? "has expired" : "expires within " + counted(hours, "hour"));
   }
   if (status.insecure()) {
-    text +=
-        fmt::format("node {}: insecure: other computers can connect without TLS\n", status.id());
+    text += fmt::format(
+        "node {}: insecure: other computers can connect without TLS. See "
+        "docs/counter/security.md\n",
+        status.id());
   }
   for (const net::Status::Peer& peer : status.peers()) {
     if (!peer.without_tls()) continue;
@@ -420,7 +427,7 @@ std::string warnings_text(const net::Status& status) {
   if (waits && has_unreached_peer) {
     text += fmt::format(
         "node {}: this leader cannot reach all members, and does not know that all of them run its "
-        "release\n",
+        "release. Start or remove the missing members\n",
         status.id());
   } else if (waits) {
     text += fmt::format(

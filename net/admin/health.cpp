@@ -7,8 +7,11 @@
 #include <map>
 #include <set>
 
+#include "core/raft/members.h"
+#include "core/text.h"
 #include "net/admin/admin.h"
 #include "net/admin/mixed_clusters.h"
+#include "net/identity/refusal_text.h"
 
 namespace tally::tools {
 namespace {
@@ -63,7 +66,75 @@ GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
                   leader->id()));
 }
 
+bool answers_leader(uint64_t id, const net::Status& leader) {
+  return id == leader.id() || std::ranges::any_of(leader.peers(), [&](const auto& peer) {
+           return peer.id() == id && peer.connected() && !peer.silent();
+         });
+}
+
+// Returns true if the node would help `leader` to commit an increment now.
+bool counts_for_commits(uint64_t id, const net::Status& leader,
+                        const std::vector<NodeAnswer>& answers) {
+  if (!answers_leader(id, leader) || replication_of(NodeId(id), &leader) == "repair") return false;
+  const auto answer = std::ranges::find(answers, NodeId(id), &NodeAnswer::id);
+  if (answer == answers.end()) return true;
+  const net::Status& own = answer->message.status();
+  return !own.repairing() && !own.disk_full() && own.disk_stalled_seconds() == 0 &&
+         own.obstacle().empty() && own.distrusted() == 0;
+}
+
 }  // namespace
+
+std::string absence_advice(const NodeAnswer& answer, const net::Status* leader) {
+  const uint64_t id = answer.id.value();
+  const bool is_heard = leader != nullptr && answers_leader(id, *leader);
+  if (answer.error.empty()) {
+    // warnings_text() has better advice for a node that knows why it is silent.
+    const net::Status& own = answer.message.status();
+    const bool is_cut_off = leader != nullptr && !is_heard && own.leader() != leader->id() &&
+                            (own.role() == "follower" || own.role() == "candidate") &&
+                            !own.repairing() && own.distrusted() == 0;
+    if (!is_cut_off) return {};
+    return fmt::format(
+        "node {}: runs, but has no contact with the leader. If this lasts, check the network "
+        "between it and node {}\n",
+        id, leader->id());
+  }
+  // A node that refuses this client has given its reason.
+  if (answer.contact == Contact::kListener && !answer.timed_out) return {};
+  if (is_heard) {
+    return fmt::format(
+        "node {}: answers the leader, but not this client. Check --peers and the network\n", id);
+  }
+  const std::string replacement =
+      leader == nullptr ? ""
+                        : fmt::format(". If it is lost for good, replace it with '{} replace'",
+                                      members_command_text(printable(leader->group())));
+  return fmt::format("node {}: start it again, or check its computer and the network{}\n", id,
+                     replacement);
+}
+
+std::string tolerance_text(const std::vector<NodeAnswer>& answers) {
+  const net::Status* leader = find_leader(answers);
+  if (leader == nullptr) return {};
+  std::vector<uint64_t> voters;
+  std::vector<uint64_t> unfit;
+  for (const net::Member& member : leader->members()) {
+    if (!member.votes()) continue;
+    voters.push_back(member.id());
+    if (!counts_for_commits(member.id(), *leader, answers)) unfit.push_back(member.id());
+  }
+  const size_t majority = majority_of(voters.size());
+  const size_t fit_count = voters.size() - unfit.size();
+  std::string text = fmt::format("voter{} {}: a majority is {}", voters.size() == 1 ? "" : "s",
+                                 fmt::join(voters, ", "), majority);
+  if (!unfit.empty()) text += fmt::format(", and {} cannot take part", nodes_text(unfit));
+  if (fit_count < majority) return text + ", so no increment can be committed\n";
+  // During a change, the old voters need a majority too, and the status does not list them.
+  if (leader->changing_members()) return text + ". The members are changing, so stop no node\n";
+  return text + fmt::format(", so {} more may fail\n",
+                            fit_count == majority ? "no" : std::to_string(fit_count - majority));
+}
 
 std::vector<GroupHealth> survey_groups(const ClusterFlags& flags, const Cluster& cluster,
                                        const std::vector<NodeAnswer>& answers) {

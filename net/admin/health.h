@@ -26,6 +26,11 @@ std::optional<std::string> word_for(const std::vector<GroupHealth>& groups);
 // Says which nodes serve which groups at their ports for Redis or HTTP, if they disagree, and which
 // advertised addresses have a problem.
 std::string disputed_ports_text(const std::vector<NodeAnswer>& answers);
+// Returns a line that says what to do about a node that does not answer this client or `leader`,
+// which may be null. Returns an empty string for any other node.
+std::string absence_advice(const NodeAnswer& answer, const net::Status* leader);
+// Returns a line that says how many more voters may fail, or an empty string if no node leads.
+std::string tolerance_text(const std::vector<NodeAnswer>& answers);
 // Prints the problems, and returns the exit code.
 int report_problems(const ClusterFlags& flags, const std::vector<GroupHealth>& groups);
 

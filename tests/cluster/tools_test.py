@@ -322,5 +322,15 @@ def test_a_certificate_that_peers_would_refuse_is_refused_at_once():
                                      check=False).stderr, why)
 
 
+def test_status_says_how_many_more_nodes_may_fail_and_what_to_do():
+    with Cluster(BIN, flags=FAST) as cluster:
+        def says(words):
+            return wait_for(lambda: words in cluster.ctl("status", code=None).stdout, words)
+        says("voters 1, 2, 3: a majority is 2, so 1 more may fail")
+        cluster.kill(3)
+        says("and node 3 cannot take part, so no more may fail")
+        says("node 3: start it again, or check its computer and the network. If it is lost")
+
+
 if __name__ == "__main__":
     testing.main(processes=2)
