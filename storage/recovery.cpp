@@ -111,6 +111,7 @@ class LogRecovery {
   bool replay_segment(size_t position);
   bool check_tail(LogTail& tail);
   bool check_last_segment(SegmentFile& file, LogTail& tail);
+  bool report_invalid_slots(const SegmentFile& file, const SegmentLayout& layout);
 
   void read_file_start(const SegmentFile& file, uint64_t length);
   void find_first_log_file();
@@ -870,11 +871,32 @@ bool LogRecovery::check_last_segment(SegmentFile& file, LogTail& tail) {
   } else {
     // Only zeros follow, so the node can safely keep appending to this file.
     tail.capacity = layout.capacity();
+    tail.has_harmless_damage = report_invalid_slots(file, layout);
   }
   // A log that writes markers puts no batch where the slots are.
   const bool is_full = file.has_marker && end_.offset > kSegmentRecordBytes &&
                        end_.offset + kBatchRecordBytes > layout.capacity();
   return is_full || looks_torn(end_.offset);
+}
+
+// A marker lies within one sector, so no crash can tear it. Returns true if one is invalid.
+// REQUIRES: content_ holds the file.
+bool LogRecovery::report_invalid_slots(const SegmentFile& file, const SegmentLayout& layout) {
+  bool has_invalid = false;
+  for (uint64_t slot = 0; slot < 2; ++slot) {
+    const uint64_t at =
+        std::min<uint64_t>(layout.marker_offset(end_.offset, slot), content_.size());
+    const std::string_view bytes = std::string_view(content_).substr(at, kMarkerRecordBytes);
+    RecordView record;
+    size_t consumed = 0;
+    if (used_bytes(bytes) == 0 || read_record(bytes, record, consumed) == RecordStatus::kOk)
+      continue;
+    has_invalid = true;
+    if (!result_.message.empty()) result_.message += "; ";
+    result_.message += fmt::format("ignored an invalid marker at {} offset {}, after index {}",
+                                   file.name, at, last_entry_.index.value());
+  }
+  return has_invalid;
 }
 
 }  // namespace
@@ -962,6 +984,7 @@ void skip_covered_damage(Disk& disk, const Identity& expected, uint64_t segment_
         fmt::format("ignored the segments before {}, which the log no longer needs: {}{}{}",
                     segment_name(segments[first]), result.message, rest.message.empty() ? "" : "; ",
                     rest.message);
+    rest_tail.has_harmless_damage = true;
     rest.snapshot = result.snapshot;
     rest.pieces = std::move(result.pieces);
     rest_tail.obsolete.insert(rest_tail.obsolete.begin(), segments.begin(),

@@ -398,6 +398,12 @@ void SnapshotStore::on_read(DiskToken token, DiskStatus status) {
   std::string data(is_intact ? record.payload : std::string_view());
   const SnapshotId id = found->id;
   const uint64_t piece = found->piece;
+  // An older snapshot may have been removed meanwhile.
+  if (!is_intact && newest_ == id && piece < id.piece_count) {
+    damage_ =
+        fmt::format("{} offset {}: {}", snapshot_name(id.last.index), offsets_[piece],
+                    status == DiskStatus::kOk ? "the piece is invalid" : "the disk cannot read it");
+  }
   // Mark this read as finished by setting its token to 0. Then remove all finished reads from the
   // front of the queue.
   found->token = 0;

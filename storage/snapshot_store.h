@@ -78,6 +78,8 @@ class SnapshotStore {
   const std::optional<SnapshotId>& newest() const { return newest_; }
   uint64_t newest_bytes() const { return newest_ ? offsets_.back() : 0; }
   void read_piece(const SnapshotId& id, uint64_t piece);
+  // See Wal::snapshot_damage().
+  const std::string& damage() const { return damage_; }
 
   // Wal and SnapshotStore share one Disk. Each disk call carries a number, called its token, that
   // shows who made the call. The SnapshotStore uses the tokens from kFirstToken upwards.
@@ -176,6 +178,7 @@ class SnapshotStore {
   // vector does not.
   std::deque<Read> reads_;
   uint64_t read_count_ = 0;
+  std::string damage_;
 };
 
 }  // namespace tally

@@ -79,6 +79,7 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   check_recovered(result, tail);
   writable_ = true;
   repairing_ = result.outcome == Recovered::Outcome::kDamaged;
+  if (repairing_ || tail.has_harmless_damage || !damage.empty()) damage_ = result.message;
   if (repairing_) result.message += fmt::format("; {}", repair_advice(result.hard_state));
   needs_new_log_ = tail.needs_new_log;
 

@@ -104,6 +104,11 @@ class Wal final : public Storage, private DiskClient {
     return is_short_of_room_ || is_full() ? segments_.count_ending_in(from, to) : 0;
   }
 
+  // Describes the damage that recover() has found, also if it needed no repair or is repaired by
+  // now. Empty if there was none. An unfinished write is no damage.
+  const std::string& damage() const { return damage_; }
+  // The same for the last piece of a snapshot that read_piece() has found damaged.
+  const std::string& snapshot_damage() const { return snapshots_.damage(); }
   // If the disk is full, returns how many bytes must be free before the log can be written again.
   // Otherwise, returns 0.
   uint64_t room_needed_bytes() const;
@@ -193,6 +198,7 @@ class Wal final : public Storage, private DiskClient {
   // The error message of the failure that has stopped the log. Since then, the log refuses all
   // writes. Empty if there was no failure.
   std::string failure_;
+  std::string damage_;
 
   // These variables describe the log as it will be once the write in flight has completed. So they
   // may include data that is not durable yet.

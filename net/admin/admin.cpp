@@ -92,7 +92,7 @@ std::string node_json(const NodeAnswer& answer) {
                                                     : std::to_string(status.disk_free_bytes()),
       status.disk_full(), status.disk_needed_bytes(), status.quorum_full(),
       status.distrusted() == 0 ? "null" : std::to_string(status.distrusted()), status.repairing(),
-      status.repair_index(), status.damage().empty() ? "null" : json_string(status.damage()),
+      status.repair_index(), status.repairing() ? json_string(status.damage()) : "null",
       status.sync_count(), status.uptime_ms(), status.state_hash(), json_string(status.commit()),
       status.wire_version(), status.group_wire_version(), status.priority(), identity_json(status),
       status.not_ready().empty() ? "null" : json_string(status.not_ready()),
@@ -435,6 +435,12 @@ std::string warnings_text(const net::Status& status) {
         "nodes have been upgraded to its release. The 'version' column shows which nodes are "
         "older\n",
         status.id(), status.group_wire_version());
+  }
+  if (!status.repairing() && !status.damage().empty()) {
+    text += fmt::format(
+        "node {}: has found damage, and lacks nothing now. Check the disk, unless its files were "
+        "copied or deleted. A restart clears this line ({})\n",
+        status.id(), status.damage());
   }
   if (!status.repairing()) return text;
   const std::string until =

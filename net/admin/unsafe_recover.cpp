@@ -193,9 +193,7 @@ std::string Survivor::open(const std::string& directory, uint64_t segment_bytes)
     case Recovered::Outcome::kEmpty: return "the log is empty, so there is nothing to recover";
     case Recovered::Outcome::kRefused: return recovered.message;
     case Recovered::Outcome::kDamaged:
-      // The message ends with advice for a node that still has a group.
-      damage_ = recovered.message.substr(0, std::min(recovered.message.find("; the node will be"),
-                                                     recovered.message.find("; the term and the")));
+      damage_ = wal_->damage();
       if (keep_undamaged_beginning(recovered)) break;
       return fmt::format(
           "the log of this node is damaged from its beginning, and no snapshot is usable. Use "

@@ -68,6 +68,10 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
                                   free_now_text(directory.disk().free_bytes())));
     }
   }
+  if (wal.snapshot_damage() != snapshot_damage_) {
+    snapshot_damage_ = wal.snapshot_damage();
+    line("warning", snapshot_damage_ + "; the node takes a new snapshot. Check the disk");
+  }
   if (!node.last_obstacle().empty()) {
     obstacle_ = node.last_obstacle().substr(0, kFrameTextBytesMax);
     if (at >= obstacle_until_) line("warning", obstacle_);

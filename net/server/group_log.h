@@ -31,6 +31,7 @@ class GroupLog {
   Logger& logger_;
   const ServerOptions& options_;
   const std::string prefix_;
+  std::string snapshot_damage_;  // the last one that was logged
   std::string obstacle_;
   Time obstacle_until_ = Time::min();
 };

@@ -83,7 +83,9 @@ void describe_node(const Node& node, const Wal& wal, const ServerOptions& option
   status.set_distrusted(raft.distrusted().value());
   status.set_repairing(raft.is_repairing());
   status.set_repair_index(raft.repair_index().value());
-  if (raft.is_repairing()) status.set_damage(node.message());
+  status.set_damage(raft.is_repairing()             ? node.message()
+                    : wal.snapshot_damage().empty() ? wal.damage()
+                                                    : wal.snapshot_damage());
 }
 
 }  // namespace tally

@@ -1179,7 +1179,8 @@ def test_a_node_reports_log_damage_and_is_repaired():
         said = status()
         expect(said["damage"] is None and said["repair_index"] == 0, said)
         expect("\ntally_repairing 0\n" in http(cluster.metrics_ports[1], "/metrics")[1], "whole")
-        expect("damaged" not in cluster.ctl("status").stdout, "whole")
+        table = cluster.ctl("status").stdout
+        expect("damaged" not in table and "node 1: has found damage, and lacks" in table, table)
 
 
 def test_an_outdated_directory_is_noticed_and_repaired():

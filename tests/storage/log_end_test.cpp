@@ -183,11 +183,11 @@ TEST_F(LogEnd, AGarbledEndWithoutAnyMarkerLosesTheVote) {
   expect_damage({kVote.term, kForgottenVote});
 }
 
-TEST_F(LogEnd, GarbledSlotsAloneAreNoDamage) {
+TEST_F(LogEnd, GarbledSlotsAloneAreReportedButNeedNoRepair) {
   fill(kSlotsAt, 2 * kBlockBytes, 'g');
   const Recovered recovered = start();
   EXPECT_EQ(recovered.outcome, Outcome::kIntact);
-  EXPECT_EQ(recovered.message, "");
+  EXPECT_TRUE(wal_->damage().starts_with("ignored an invalid marker at wal-")) << wal_->damage();
   EXPECT_EQ(recovered.entries.size(), count_);
 }
 
@@ -247,6 +247,19 @@ TEST_F(LogEnd, AForcedRecoveryFindsTheEntriesBeforeTheDamageEvenDuringARepair) {
   ASSERT_EQ(rest.size(), undamaged_count - 10);
   EXPECT_EQ(rest.front().index, LogIndex(11));
   EXPECT_TRUE(undamaged_entries(world_.disk, kIdentity, {LogIndex(10), Term(9), {}}).empty());
+}
+
+TEST_F(LogEnd, ASnapshotThatRotsWhileTheNodeRunsIsReported) {
+  take_snapshot({LogIndex(count_), kVote.term, LogTime(count_)});
+  start();
+  wal_->read_piece(*wal_->snapshot(), 0);
+  world_.run();
+  EXPECT_EQ(wal_->snapshot_damage(), "");
+  world_.disk.lose_range(snapshot_name(LogIndex(count_)), 80, 8);
+  world_.disk.lock();
+  wal_->read_piece(*wal_->snapshot(), 0);
+  world_.run();
+  EXPECT_TRUE(wal_->snapshot_damage().ends_with("offset 80: the piece is invalid"));
 }
 
 TEST_F(LogEnd, AForcedRecoveryIgnoresDamageInSegmentsThatTheSnapshotCovers) {
