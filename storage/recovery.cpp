@@ -205,6 +205,7 @@ Recovered LogRecovery::run(LogTail& tail) {
   if (!is_intact) {
     set_damage_message();
     prepare_repair(tail);
+    tail.has_read_error = !unreadable_.empty();
     tail.damaged_segment = segment_number(damage_.file).value_or(1);
   } else if (!repairing_) {
     result_.outcome = chain_.empty() ? Recovered::Outcome::kEmpty : Recovered::Outcome::kIntact;

@@ -75,6 +75,8 @@ struct LogTail {
   bool needs_new_log = false;
   // In that case, the segment in which the first damage was found.
   uint64_t damaged_segment = 0;
+  // True if the disk has failed a read of a damaged log.
+  bool has_read_error = false;
   // True if the message of recovery names damage that has cost the log nothing.
   bool has_harmless_damage = false;
   // The numbers of the files that are no part of the log, in ascending order: those of a damaged

@@ -128,6 +128,8 @@ std::string SnapshotStore::recover(const Identity& expected, Recovered& result) 
     std::string error = "cannot be read from the disk";
     if (disk_.read(*name, 0, disk_.size(*name).value_or(0), bytes) == DiskStatus::kOk) {
       error = parse_snapshot(bytes, content);
+    } else {
+      has_read_error_ = true;
     }
     if (content.format != 0 && content.format != kSnapshotFormatVersion) {
       result.outcome = Recovered::Outcome::kRefused;

@@ -66,6 +66,8 @@ class SnapshotStore {
   //
   // If a snapshot has an unsupported format version, stops and sets result.outcome to kRefused.
   std::string recover(const Identity& expected, Recovered& result);
+  // Returns true if the disk has failed a read of recover().
+  bool has_read_error() const { return has_read_error_; }
   // Call this once, after recover() and before the functions below. `identity` names the node that
   // owns the directory. `client` is notified whenever a write or a read has finished.
   void start(const Identity& identity, StorageClient* client);
@@ -143,6 +145,7 @@ class SnapshotStore {
   // The names of old or damaged snapshot files. The store removes these files as soon as it has
   // written a new snapshot and read it back without errors.
   std::vector<std::string> obsolete_files_;
+  bool has_read_error_ = false;
 
   // ---- The snapshot that is being written
 

@@ -81,6 +81,12 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   repairing_ = result.outcome == Recovered::Outcome::kDamaged;
   if (repairing_ || tail.has_harmless_damage || !damage.empty()) damage_ = result.message;
   if (repairing_) result.message += fmt::format("; {}", repair_advice(result.hard_state));
+  result.may_be_whole = tail.needs_new_log && (tail.has_read_error || snapshots_.has_read_error());
+  if (result.may_be_whole) {
+    result.message +=
+        ". The disk has failed a read. The node keeps its log until the others have a leader "
+        "without it, so restart the node if the disk works again";
+  }
   needs_new_log_ = tail.needs_new_log;
 
   identity_ = expected;

@@ -70,9 +70,10 @@ Recovered::Outcome Node::start() {
   }
   const Time now = clock_.now();
   snapshots_.schedule_next(now);
-  const Raft& raft = parts_.raft.emplace(
+  Raft& raft = parts_.raft.emplace(
       parts_.config.raft, recovered.hard_state, Log(recovered.base, std::move(recovered.entries)),
       recovered.snapshot, now, damaged ? parts_.config.incarnation | 1 : 0, parts_.state.members());
+  if (recovered.may_be_whole) raft.postpone_repair();
   if (damaged && raft.members().all().size() == 1) {
     parts_.message +=
         ". But this group has no other nodes that vote. If it has a learner, run 'tallyctl "

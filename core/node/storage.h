@@ -65,6 +65,9 @@ struct Recovered {
   // How many bytes were cut off at the end of the log, because a crash had interrupted the write.
   // This is harmless: such a write was never reported as durable.
   uint64_t torn_bytes = 0;
+  // True if the outcome is kDamaged, and the disk has failed a read. Such an error may pass, so the
+  // next start may find everything, unless a write has replaced the damaged log by then.
+  bool may_be_whole = false;
   // A message for the person who runs the node. It says what was wrong with the stored data: an
   // unfinished write was cut off, something was damaged, or the data directory was refused. Empty
   // if nothing was wrong.

@@ -16,6 +16,9 @@ constexpr LogIndex kSnapshotIndexMax{uint64_t{1} << 62};
 // this number of election timeouts (see distrust()). During this time, the group can elect another
 // leader.
 constexpr int kDistrustTimeouts = 4;
+// A leader without a quorum steps down after about one election timeout. One that is still in
+// office after this many does not depend on a node that has been silent all the time.
+constexpr int kIndependentLeaderTimeouts = 3;
 
 }  // namespace
 
@@ -302,6 +305,24 @@ void Raft::send_success(LogIndex match, LogIndex prev, uint64_t round, Time sent
                             .votes_lost = votes_lost(),
                             .priority = priority(),
                             .feature_level = config_.feature_level});
+}
+
+// Returns true if `received` shows that a leader can do without this node (see postpone_repair()).
+// A wrong guess costs only availability, because the repair itself follows its usual rules.
+bool Raft::ends_postponement(const Received& received) {
+  if (const auto* vote = std::get_if<VoteRequest>(&received.message)) {
+    if (!vote->pre_vote) return true;  // its sender has won a pre-vote
+    // One of two voters needs this answer to campaign. It promises nothing, and has no term.
+    note(NoteKind::vote_refused_damaged, received.from);
+    send(received.from, VoteReply{.term = Term(0), .pre_vote = true, .abstains = true});
+    return false;
+  }
+  const auto* append = std::get_if<AppendRequest>(&received.message);
+  if (append == nullptr || append->term < postponed_repair_->term) return false;
+  if (append->term > postponed_repair_->term) postponed_repair_ = {append->term, append->sent_at};
+  const Duration needed = kIndependentLeaderTimeouts * config_.election_timeout_min;
+  return append->sent_at > Time::min() + needed &&
+         append->sent_at - needed >= postponed_repair_->first_sent_at;
 }
 
 // After disk damage, a node repairs its log by copying entries from the leader. The leader's

@@ -55,8 +55,10 @@ void Raft::check_invariants() const {
   // The disk lags behind the memory, and all that it lacks has been requested.
   CHECK(durable_index_ <= log_.last_index());
   CHECK(durable_hard_state_.term <= hard_state_.term);
-  CHECK(next_persist_.empty());
-  if (pending_writes_.empty()) {
+  CHECK(next_persist_.empty() != postponed_repair_.has_value());
+  if (postponed_repair_) {
+    CHECK(is_repairing() && persist_number_ == 0 && leader_ == kNoNode);
+  } else if (pending_writes_.empty()) {
     CHECK(durable_index_ == log_.last_index() && durable_hard_state_ == hard_state_);
   } else {
     CHECK(pending_writes_.back().number == persist_number_);

@@ -182,6 +182,8 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
 }
 
 void Raft::on_received(Received& received) {
+  if (postponed_repair_ && !ends_postponement(received)) return;
+  postponed_repair_.reset();
   if (auto* append = std::get_if<AppendRequest>(&received.message)) {
     on_append_request(received.from, *append);
   } else if (auto* append_reply = std::get_if<AppendReply>(&received.message)) {
@@ -310,7 +312,7 @@ void Raft::handle_timeouts() {
 // Runs at the end of step(). Tells the caller, through `out_`, what to make durable and when to
 // call step() again.
 void Raft::finish_step() {
-  if (!next_persist_.empty()) {
+  if (!next_persist_.empty() && !postponed_repair_) {
     out_->persist = std::exchange(next_persist_, {});
     ++persist_number_;
     if (pending_writes_.empty()) disk_busy_since_ = now_;

@@ -329,6 +329,13 @@ class Raft {
   Raft(const RaftConfig& config, HardState hard_state, Log log, std::optional<SnapshotId> snapshot,
        Time now, uint64_t repair_id = 0, const Members& members = {});
 
+  // Makes a damaged node write nothing, and act as if it were down, until the others show that they
+  // can have a leader without it. The first write gives up the damaged log, and if the damage was
+  // a passing read error, that log may be the one that a majority needs.
+  // REQUIRES: is_repairing(), and step() has not been called.
+  void postpone_repair() { postponed_repair_.emplace(); }
+  bool is_repair_postponed() const { return postponed_repair_.has_value(); }
+
   // Processes `inputs` at the time `now`, and overwrites `out` with what the caller must do next.
   // The inputs are moved from, so do not reuse them.
   // ChangeMembers inputs are handled after the other inputs and the timeouts. Proposals come last.
@@ -568,6 +575,7 @@ class Raft {
   void on_snapshot_installed(const SnapshotInstalled& installed);
   bool may_acknowledge() const;
   void maybe_acknowledge_synced();
+  bool ends_postponement(const Received& received);
   void update_repair_index(NodeId from, const AppendRequest& request);
   void maybe_complete_repair();
   void on_committed(const Committed& committed);
@@ -693,6 +701,13 @@ class Raft {
   // This node's damaged log counts as repaired once all entries up to this index are on disk. 0
   // until the current leader tells us the index. Used only during a repair.
   LogIndex repair_index_;
+  // Set while the repair is postponed: the newest term whose leader this node has heard, and when
+  // that leader has sent the first of these messages, by its own clock.
+  struct PostponedRepair {
+    Term term;
+    Time first_sent_at;
+  };
+  std::optional<PostponedRepair> postponed_repair_;
 
   // An old leader may keep answering reads until this time, without noticing that it was replaced.
   // A new leader must commit nothing until then, or those reads would be stale.

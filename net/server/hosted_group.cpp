@@ -351,6 +351,7 @@ std::string HostedGroup::after_step() {
 // Returns the number of the log's durable writes, or 0 if nobody can rely on any of them.
 uint64_t HostedGroup::binding_batch() const {
   const Raft& raft = node_->raft();
+  if (raft.is_repair_postponed()) return 0;
   const bool is_bound =
       node_file_.batch() > 0 || raft.term() > directory_.first_term() || raft.is_repairing();
   return is_bound ? wal_->durable_batch() : 0;
@@ -372,7 +373,8 @@ std::string HostedGroup::check_history() {
         directory_.path());
   }
   const Receipts& receipts = transport_->receipts();
-  if (!receipts.expose(raft, wal_->durable_batch())) return {};
+  // A node that could not read its log does not know how far that log reaches.
+  if (raft.is_repair_postponed() || !receipts.expose(raft, wal_->durable_batch())) return {};
   // A repair begins only at a start, which must find the log too short even if no peer answers.
   node_file_.record_batch_count(std::max(receipts.known_batch(), wal_->durable_batch()) +
                                 kSkippedBatches);

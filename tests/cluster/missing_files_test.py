@@ -16,10 +16,10 @@ FLAGS = ("--segment-bytes", "64KiB", "--confirm-syncs")
 
 
 @contextlib.contextmanager
-def odd_cluster(nodes):
+def odd_cluster(nodes, *flags):
     """Also gives the folder whose files switch on the behaviours of preload/odd_system.cpp."""
     with tempfile.TemporaryDirectory() as odd, Cluster(
-            BIN, nodes=nodes, flags=FLAGS,
+            BIN, nodes=nodes, flags=(*FLAGS, *flags),
             environment={"LD_PRELOAD": testing.preload_library("odd_system"),
                          "TALLY_ODD_SYSTEM": odd}) as cluster:
         cluster.wait_leader()
@@ -115,6 +115,27 @@ def test_an_error_is_not_taken_for_a_missing_file():
             (odd / behaviour).unlink()
         cluster.start(1)
         expect(cluster.ctl("get", "hits").stdout == "50\n", "increments are lost")
+
+
+def test_a_passing_read_error_begins_no_repair():
+    with odd_cluster(3, "--kept-log-bytes", "0") as (cluster, odd):
+        cluster.ctl("inc", "hits", "100")
+        cluster.kill(3)
+        for files in "wal-", "snapshot-":
+            cluster.make_leader(1)
+            cluster.kill(2)
+            (odd / "bad_read").write_text(files)
+            cluster.start(2)
+            wait_for(lambda: status_of(cluster, 2).get("repairing"), "the report")
+            wait_for(lambda: cluster.metric('tally_notes_total{note="vote_refused_damaged"') > 0,
+                     "node 1 has stepped down, and asks for a vote")
+            cluster.stop(2)
+            (odd / "bad_read").unlink()
+            cluster.start(2)
+            expect(cluster.ctl("get", "hits").stdout == "100\n", "two intact disks serve")
+            while (cluster.data(2) / "wal-0000000000000001").exists():
+                write(cluster, 500)
+                cluster.ctl("snapshot", code=None)
 
 
 def test_a_disk_without_inodes_is_full():

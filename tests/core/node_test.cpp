@@ -741,6 +741,41 @@ TEST_F(NodeTest, ADamagedNodeRefusesVotesUntilItsRepairIsDurable) {
   EXPECT_EQ(last_sent_to<AppendReply>(3)->repair, 0u);
 }
 
+TEST_F(NodeTest, AfterAReadErrorANodeWritesNothingUntilALeaderLastsWithoutIt) {
+  storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
+  storage_.recovered_.may_be_whole = true;
+  start();
+  const auto heartbeat = [&](uint64_t term, int timeouts) {
+    AppendRequest append;
+    append.term = Term(term);
+    append.sent_at = Time() + timeouts * config_.raft.election_timeout_min;
+    receive(3, append);
+  };
+  heartbeat(4, 1);
+  heartbeat(5, 2);
+  heartbeat(4, 9);
+  heartbeat(5, 4);
+  EXPECT_TRUE(storage_.writes_.empty() && network_.sent_.empty());
+  heartbeat(5, 5);
+  sync_all();
+  EXPECT_NE(last_sent_to<AppendReply>(3)->repair, 0u);
+}
+
+TEST_F(NodeTest, AfterAReadErrorANodeAbstainsAndWritesOnlyForARealElection) {
+  storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
+  storage_.recovered_.may_be_whole = true;
+  start();
+  VoteRequest request;
+  request.term = Term(5);
+  request.pre_vote = true;
+  receive(2, request);
+  EXPECT_TRUE(last_sent_to<VoteReply>(2)->abstains && storage_.writes_.empty());
+  request.pre_vote = false;
+  receive(2, request);
+  sync_all();
+  EXPECT_EQ(last_sent_to<VoteReply>(2)->term, Term(5));
+}
+
 TEST_F(NodeTest, ADamagedNodeNeedsANewRepairIndexFromEachNewLeader) {
   storage_.recovered_.outcome = Recovered::Outcome::kDamaged;
   storage_.recovered_.hard_state = {Term(4), NodeId(3)};

@@ -6,6 +6,7 @@
 //   full         writing the file NODE fails with ENOSPC if the data contains this file's text
 //   no_inodes    no file can be created, and statvfs() says that no inode is free
 //   no_size      statvfs() reports no blocks at all, as for a tmpfs without a limit
+//   bad_read     pread() fails with EIO for the files whose names begin with this file's text
 //   bad_stat     fstatat() fails with EIO for the name in line 1, after line 2's number of calls
 //   bad_readdir  the same for readdir(), when it comes to that name
 //   NAME.test    line N has the addresses that look-up N of this name finds, with spaces between
@@ -60,12 +61,15 @@ void wait_while_frozen(int fd) {
   while (is_on("frozen")) usleep(5000);
 }
 
+std::string name_of(int fd) {
+  std::error_code ignored;
+  return std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), ignored).filename();
+}
+
 bool is_refused(int fd, std::string_view data) {
   const std::vector<std::string> text = lines_of("full");
   if (text.empty() || data.find(text.front()) == std::string_view::npos) return false;
-  std::error_code ignored;
-  const auto path = std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd), ignored);
-  return path.filename() == "NODE.new";
+  return name_of(fd) == "NODE.new";
 }
 
 bool fails_for(std::string_view behaviour, std::string_view name) {
@@ -103,6 +107,15 @@ ssize_t pwrite(int fd, const void* data, size_t length, off_t offset) {
     return next<decltype(pwrite)>("pwrite")(fd, data, length, offset);
   }
   errno = ENOSPC;
+  return -1;
+}
+
+ssize_t pread(int fd, void* data, size_t length, off_t offset) {
+  const std::vector<std::string> prefix = lines_of("bad_read");
+  if (prefix.empty() || !name_of(fd).starts_with(prefix.front())) {
+    return next<decltype(pread)>("pread")(fd, data, length, offset);
+  }
+  errno = EIO;
   return -1;
 }
 
