@@ -32,7 +32,7 @@ void check_recovered(const Recovered& result, const LogTail& tail) {
 std::string_view repair_advice(const HardState& hard_state) {
   return hard_state.voted_for == kForgottenVote
              ? "the term and the vote are also lost, so the node will be repaired as soon as all "
-               "other voters answer. Leave its files as they are"
+               "other voters answer with undamaged logs. Leave its files as they are"
              : "the node will be repaired as soon as a quorum of the other nodes answers. Leave "
                "its files as they are";
 }

@@ -178,7 +178,7 @@ void print_table(const ClusterFlags& flags, const std::vector<NodeAnswer>& answe
   }
   // Between two clusters, the reasons for refusals blame the wrong nodes.
   if (mixed_clusters_text(answers).empty()) {
-    errors += refused_nodes_text(answers) + tolerance_text(answers);
+    errors += refused_nodes_text(answers) + blocked_repairs_text(answers) + tolerance_text(answers);
   }
   flags.console.print("{}", errors);
 }

@@ -114,6 +114,43 @@ std::string absence_advice(const NodeAnswer& answer, const net::Status* leader) 
                      replacement);
 }
 
+// Such a leader names the end of a repair within a round trip, unless the node has forgotten its
+// vote, and so needs all other voters (see Raft::confirm_repairs()).
+std::string blocked_repairs_text(const std::vector<NodeAnswer>& answers) {
+  const net::Status* leader = find_leader(answers);
+  if (leader == nullptr || leader->lacks_quorum()) return {};
+  std::vector<uint64_t> waiting;
+  std::vector<uint64_t> absent;
+  for (const net::Member& member : leader->members()) {
+    if (!member.votes()) continue;
+    const auto own = std::ranges::find(answers, NodeId(member.id()), &NodeAnswer::id);
+    if (!answers_leader(member.id(), *leader)) {
+      absent.push_back(member.id());
+    } else if (own != answers.end() && own->message.status().repairing() &&
+               own->message.status().repair_index() == 0) {
+      waiting.push_back(member.id());
+    }
+  }
+  const std::string command = members_command_text(printable(leader->group()));
+  std::string text;
+  if (!waiting.empty() && !absent.empty()) {
+    text += fmt::format(
+        "{}: the repair of a forgotten vote needs all other voters. If this line stays, bring {} "
+        "back, or use '{} remove' for what is lost for good\n",
+        nodes_text(waiting), nodes_text(absent), command);
+  }
+  if (waiting.size() > 1) {
+    const std::string between = fmt::format("' and '{} remove ", command);
+    text += fmt::format(
+        "{}: nodes that have forgotten their votes wait for each other. If this line stays, run "
+        "'{} remove {}', and node {} is repaired. Then delete the data of each removed node, start "
+        "it with --join, and add it again\n",
+        nodes_text(waiting), command, fmt::join(waiting.begin() + 1, waiting.end(), between),
+        waiting.front());
+  }
+  return text;
+}
+
 std::string tolerance_text(const std::vector<NodeAnswer>& answers) {
   const net::Status* leader = find_leader(answers);
   if (leader == nullptr) return {};

@@ -29,6 +29,9 @@ std::string disputed_ports_text(const std::vector<NodeAnswer>& answers);
 // Returns a line that says what to do about a node that does not answer this client or `leader`,
 // which may be null. Returns an empty string for any other node.
 std::string absence_advice(const NodeAnswer& answer, const net::Status* leader);
+// Returns a line that says how to end repairs that wait although a leader has a majority, or an
+// empty string.
+std::string blocked_repairs_text(const std::vector<NodeAnswer>& answers);
 // Returns a line that says how many more voters may fail, or an empty string if no node leads.
 std::string tolerance_text(const std::vector<NodeAnswer>& answers);
 // Prints the problems, and returns the exit code.

@@ -195,5 +195,26 @@ def test_a_repair_that_waits_compacts_its_log():
         cluster.wait_equal()
 
 
+def test_status_names_the_way_out_for_two_forgotten_votes():
+    with Cluster(BIN, nodes=5, flags=FLAGS) as cluster:
+        cluster.make_leader(1)
+        cluster.ctl("inc", "hits", "5")
+        cluster.wait_equal()
+        for node in 4, 5:
+            cluster.kill(node)
+            newest_segment(cluster, node).unlink()
+        for node in 4, 5:
+            cluster.start(node)
+        wait_for(lambda: "run 'tallyctl members remove 5', and node 4 is repaired"
+                 in cluster.ctl("status", code=None).stdout, "the advice")
+        cluster.ctl("members", "remove", "5")
+        wait_for(lambda: not status_of(cluster, 4)["repairing"], "the repair")
+        cluster.kill(5)
+        shutil.rmtree(cluster.data(5))
+        cluster.join(5)
+        cluster.ctl("members", "add", f"5={cluster.address(5)}")
+        wait_for(lambda: "so 2 more may fail" in cluster.ctl("status").stdout, "all are back")
+
+
 if __name__ == "__main__":
     testing.main(on_disk=True)
