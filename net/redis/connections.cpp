@@ -52,6 +52,7 @@ void RedisConnections::adopt(std::unique_ptr<Socket> socket) {
   connection.open(std::move(socket));
   connection.user = parts_.users.user_without_password();
   connection.came_to_master = parts_.is_master() || parts_.platform.now() < parts_.named_until;
+  if (connection.came_to_master) ++master_client_count_;
   if (parts_.config.credentials != nullptr) {
     const bool needs_certificate = parts_.config.users_file.empty();
     connection.accept_tls(*parts_.config.credentials, needs_certificate);
@@ -81,8 +82,9 @@ bool RedisConnections::has_answered() const {
   return std::ranges::none_of(connections_, [&](const auto& each) {
     if (each == nullptr) return false;
     return parts_.is_stopping() ? each->waits_for_node() || each->resume_pending
-                                : each->came_to_master && !each->bundle.empty() &&
-                                      !each->bundle.only_reads() && !each->is_bundle_safe_to_repeat;
+                                : each->came_to_master && parts_.may_follow_master(each->id) &&
+                                      !each->bundle.empty() && !each->bundle.only_reads() &&
+                                      !each->is_bundle_safe_to_repeat;
   });
 }
 
@@ -357,6 +359,8 @@ void RedisConnections::close(RedisConnection& connection) {
   connection.close();
   slots_.leave(connection.slot);
   --parts_.counts.connections;
+  if (connection.came_to_master) --master_client_count_;
+  if (connection.came_to_master && connection.id < parts_.orphan_id) --orphan_count_;
   connection.transaction = nullptr;
   const bool has_subscribed = subscribers_.erase(connection.index) > 0;
   std::string().swap(connection.bundle_input);

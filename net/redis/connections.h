@@ -46,6 +46,12 @@ class RedisConnections {
   void expect_subscribers_to_move() {
     if (has_subscriptions()) parts_.subscriber_moves_until = parts_.now + kConnectTime;
   }
+  // Makes all open connections orphans (see RedisParts::orphan_id).
+  void orphan_all() {
+    parts_.orphan_id = next_id_;
+    orphan_count_ = master_client_count_;
+  }
+  bool has_orphans() const { return orphan_count_ > 0; }
   // Lets `put` append messages to the replies of each connection that has subscriptions.
   void publish(const std::function<void(RedisConnection&)>& put);
 
@@ -94,9 +100,11 @@ class RedisConnections {
   std::vector<uint32_t> free_indexes_;
   std::set<uint32_t> subscribers_;  // open connections that have ever subscribed
   uint64_t next_id_ = 1;
-  size_t held_bytes_ = 0;          // the total size of the buffers of all connections
-  std::vector<uint32_t> dirty_;    // connections that flush() must process
-  std::deque<uint32_t> resuming_;  // connections that resume_next() must process
+  size_t master_client_count_ = 0;  // open connections that came to the master
+  size_t orphan_count_ = 0;         // the orphans among them
+  size_t held_bytes_ = 0;           // the total size of the buffers of all connections
+  std::vector<uint32_t> dirty_;     // connections that flush() must process
+  std::deque<uint32_t> resuming_;   // connections that resume_next() must process
   std::deque<Timeout> handshakes_;
   std::deque<Timeout> lingering_;
   Time check_blocked_at_ = kNever;  // when to look for clients that do not read their replies

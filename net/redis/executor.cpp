@@ -47,10 +47,16 @@ bool is_safe_to_repeat(const RedisCommand& command) {
   }
 }
 
+// Returns true if a successor has been announced that ends this connection.
+bool is_behind_fence(const RedisParts& parts, const RedisConnection& connection) {
+  return connection.id < std::max(parts.fence_id, parts.orphan_fence_id);
+}
+
 bool meets_fence(const RedisParts& parts, const RedisConnection& connection,
                  std::string_view name) {
-  if ((connection.id >= parts.fence_id && !parts.awaits_successor) || !connection.came_to_master ||
-      connection.failed_count > 0 || !parts.owner.redis_master().has_subscribers)
+  if ((!is_behind_fence(parts, connection) && !parts.awaits_successor) ||
+      !connection.came_to_master || connection.failed_count > 0 ||
+      !parts.may_follow_master(connection.id))
     return false;
   const RedisCommand* command = find_redis_command(name);
   return command != nullptr && !is_safe_to_repeat(*command);
@@ -132,7 +138,7 @@ RedisStep RedisExecutor::execute(RedisConnection& connection, std::string_view r
   }
   const bool needs_pass = pass == nullptr && !parts_.is_too_late_to_begin();
   if (meets_fence(parts_, connection, command->name)) {
-    const bool pauses = connection.id >= parts_.fence_id && (needs_pass || awaits_master(pass));
+    const bool pauses = !is_behind_fence(parts_, connection) && (needs_pass || awaits_master(pass));
     if (pauses || connection.is_busy()) return RedisStep::kWait;
     connection.closing = connection.must_linger = true;
     return RedisStep::kDone;

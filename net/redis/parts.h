@@ -60,9 +60,10 @@ inline constexpr Duration kConnectTime = std::chrono::seconds(10);
 struct RedisMaster {
   NodeId id;  // kNoNode: there is none, as far as this node knows
   std::string address;
-  bool is_disputed = false;      // there is none, because the members serve different groups
-  bool has_clients = false;      // some member has named a master to a client
-  bool has_subscribers = false;  // see RedisServer::has_subscribers(), at any member
+  bool is_disputed = false;           // there is none, because the members serve different groups
+  bool has_clients = false;           // some member has named a master to a client
+  bool has_subscribers = false;       // see RedisServer::has_subscribers(), at any member
+  bool has_lost_subscribers = false;  // a member with subscribers has just stopped, or is cut off
   bool has_leader = false;
   NodeId last_id = kNoNode;  // stays while there is no master
 };
@@ -128,6 +129,12 @@ struct RedisParts {
   Time subscriber_moves_until = {};
   // Connections with lower ids that came to this node as the master begin no more plain writes.
   uint64_t fence_id = 0;
+  // Connections with lower ids that came to this node as the master are orphans: their client may
+  // have lost its subscription. It then hears of no new master until it next connects, whenever
+  // that is, and drops its old connections at that moment.
+  uint64_t orphan_id = 0;
+  // Like `fence_id`, for the orphans at the last change of the master. This fence never ends.
+  uint64_t orphan_fence_id = 0;
   // While no successor is known, the plain writes of the other such connections wait.
   bool awaits_successor = false;
   std::unique_ptr<AddressProbe> probe = {};
@@ -151,6 +158,10 @@ struct RedisParts {
   std::string followed_address() const {
     const RedisMaster& master = owner.redis_master();
     return master.id != kNoNode ? master.address : owner.redis_leader_address();
+  }
+  // Returns true if the library behind a connection that came to the master may drop it.
+  bool may_follow_master(uint64_t connection_id) const {
+    return owner.redis_master().has_subscribers || connection_id < orphan_id;
   }
   bool is_stopping() const { return stopping_since != kNever; }
   // Returns true if the node is so close to its exit that a new command might lose its answer.

@@ -67,6 +67,9 @@ class RedisServer final : public FrontEnd {
   bool has_subscribers() const {
     return connections_.has_subscriptions() || parts_.now < parts_.subscriber_moves_until;
   }
+  // Returns true if this node is or was the last master of clients that may have lost their
+  // subscriptions (see RedisParts::orphan_id).
+  bool serves_orphans() const { return events_.serves_orphans(); }
   const AddressProbe* probe() const { return parts_.probe.get(); }
   const RedisCounts& counts() const { return parts_.counts; }
 

@@ -243,14 +243,20 @@ void SentinelEvents::move_fence() {
   if (parts_.now >= fenced_until_) parts_.fence_id = 0;
   if (master.id == parts_.config.node) {
     parts_.awaits_successor = false;
-    was_last_master_ = master.has_subscribers;
+    if (master.has_lost_subscribers) connections_.orphan_all();
+    was_last_master_ = master.has_subscribers || connections_.has_orphans();
   } else if (was_last_master_ && (master.has_leader || has_successor) &&
              (parts_.awaits_successor || !parts_.is_stopping())) {
     parts_.awaits_successor = was_last_master_ = !has_successor;
     if (!has_successor) return;
     parts_.fence_id = connections_.next_id();
     fenced_until_ = parts_.now + kConnectTime;
+    parts_.orphan_fence_id = parts_.orphan_id;
   }
+}
+
+bool SentinelEvents::serves_orphans() const {
+  return was_last_master_ && connections_.has_orphans();
 }
 
 bool SentinelEvents::is_draining() const {

@@ -39,6 +39,7 @@ class SentinelEvents {
   // Tells the subscribers if the master has changed, gone or come back since the last call.
   void publish();
   bool is_draining() const;
+  bool serves_orphans() const;
 
  private:
   void move_fence();

@@ -55,10 +55,11 @@ ServedPorts::ServedPorts(const ServerOptions& options, std::string group)
 
 bool ServedPorts::on_progress(Time now, NodeId peer, const net::LogProgress& progress) {
   master_.has_clients |= progress.ports().has_sentinel_clients();
-  subscribed_until_.erase(peer);
-  if (progress.ports().has_subscribers()) {
-    const bool has_stopped = progress.ports().state() == net::Ports::CLOSED;
-    subscribed_until_[has_stopped ? kNoNode : peer] = now + kConnectTime;
+  subscribed_peers_.erase(peer);
+  if (progress.ports().has_subscribers() && progress.ports().state() == net::Ports::CLOSED) {
+    subscribers_move_until_ = now + kConnectTime;
+  } else if (progress.ports().has_subscribers()) {
+    subscribed_peers_.insert(peer);
   }
   const auto old = reports_.extract(peer);
   // Clients may follow this master, even if the peer no longer leads at the next step.
@@ -158,9 +159,14 @@ NodeId ServedPorts::choose(const Raft& raft, const PeerLinks& links) const {
 bool ServedPorts::step(Time now, const Raft& raft, const PeerLinks& links, net::Ports::State state,
                        const RedisServer* redis) {
   const AddressProbe* probe = redis != nullptr ? redis->probe() : nullptr;
-  const bool has_subscribers = redis != nullptr && redis->has_subscribers();
-  std::erase_if(subscribed_until_, [&](const auto& each) { return each.second <= now; });
-  master_.has_subscribers = has_subscribers || !subscribed_until_.empty();
+  const bool has_own_subscribers = redis != nullptr && redis->has_subscribers();
+  // The next leader must wait for the last answers to orphans, as for those to subscribers.
+  const bool has_subscribers = has_own_subscribers || (redis != nullptr && redis->serves_orphans());
+  const auto is_gone = [&](NodeId peer) { return !links.is_accepted_by(peer); };
+  if (std::erase_if(subscribed_peers_, is_gone) > 0) subscribers_move_until_ = now + kConnectTime;
+  master_.has_lost_subscribers = now < subscribers_move_until_;
+  master_.has_subscribers =
+      has_own_subscribers || !subscribed_peers_.empty() || master_.has_lost_subscribers;
   if (std::exchange(has_new_report_, false) || members_index_ != raft.members_index()) {
     count_groups(raft);
   }

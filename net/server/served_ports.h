@@ -7,6 +7,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "core/raft/raft.h"
@@ -49,9 +50,9 @@ class ServedPorts {
   Time leaving_since_;
   net::Ports own_;
   std::map<NodeId, net::Ports> reports_;  // peers before release 0.5.0 send none
-  // Until when each peer counts as having a subscriber, unless it reports again. Those of peers
-  // that have stopped are moving to another node, and stand under kNoNode.
-  std::map<NodeId, Time> subscribed_until_;
+  std::set<NodeId> subscribed_peers_;
+  // Until this time, the subscribers of a peer that is gone may be moving to another node.
+  Time subscribers_move_until_ = Time::min();
   bool has_new_report_ = true;
   LogIndex members_index_;  // of the members that count_groups() has seen
   std::string problem_;

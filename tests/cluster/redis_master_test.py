@@ -206,6 +206,27 @@ def test_only_plain_writes_beside_subscribers_lose_their_connection():
             expect(keeps_connection(cluster), "the subscriber has left")
 
 
+def test_a_subscription_that_a_stop_has_ended_counts_as_long_as_its_connections_last():
+    with Cluster(BIN, flags=SMALL_FILES, redis=True) as cluster:
+        cluster.make_leader(1)
+        port = cluster.redis_ports[1]
+        wait_for(lambda: named_port(cluster) == port, "a master")
+        with Client(cluster.redis_ports[3]) as events, Client(port) as busy, Client(port) as idle:
+            events.ask("SUBSCRIBE +switch-master")
+            cluster.stop(3)
+            time.sleep(11)  # a library that moves by itself has done so by now
+            with Client(port) as plain:
+                plain.ask("INCR a")
+                transfer(cluster, 2)
+                wait_for(lambda: str(cluster.redis_ports[2]) in ask(cluster, 1, "ROLE"), "the next")
+                expect(plain.ask("INCR a") == b":2\r\n", "a later connection counts")
+            expect(busy.ask("EXPIRE a 600") == b":1\r\n", "a rate limit gets its lifetime")
+            expect(busy.ask("INCR a") == b"", "its library could drop it and repeat this")
+            time.sleep(11)
+            expect(idle.ask("INCR a") == b"", "and could do so at any later time")
+        expect(cluster.ctl("get", "a").stdout == "2\n", "neither was executed")
+
+
 def test_an_address_that_dies_is_not_named_but_one_behind_a_nat_is():
     (port,) = free_ports(1)
     with Advertising(lambda own, node: port if node == 1 else own.redis_ports[node]) as cluster:
