@@ -247,7 +247,7 @@ class CliTest(unittest.TestCase):
         self.assertRegex(lines[0], r"^seed 7, commit ")
         self.assertRegex("\n".join(lines[1:-2]),
                          r"(?s)^simulated: \d+ nodes?.*\nfaults: \d+ x .* checked: .*\nnext: ")
-        self.assertLess(len(ran.out), 1500)
+        self.assertLess(ran.out.count("\n"), 45)
         self.assertRegex(Ran("run", "--seed", "7", "--parameters", *SMALL).out,
                          r"(?s)\n  nodes: \d.* names: 3 ")
         self.assertRegex(lines[-2], r"^verdict ok, digest [0-9a-f]{16}$")
@@ -917,7 +917,7 @@ class CliTest(unittest.TestCase):
             self.assertLess(ran.out.count(" ms  "), 90)
         ran = Ran("explain", "--seed", "1", *SMALL)
         self.assertEqual(ran.code, OK)
-        self.assertIn("nothing to explain", ran.err)
+        self.assertRegex(ran.out, r"(?s)leads term 1.*no checker has found a violation")
         self.expect_usage(Ran("explain"), "needs a run")
 
     def test_shrink_refuses_what_it_cannot_shrink(self):

@@ -341,7 +341,7 @@ class CommandLine {
   }
 
   void add_explain() {
-    CLI::App& command = add("explain", "Print the events that led to a violation",
+    CLI::App& command = add("explain", "Tell what happened in a run, and what led to its violation",
                             [this] { return explain_command(choice_, run_, explains_all_); });
     add_run_choice(command, run_);
     add_set(command, run_.assignments);

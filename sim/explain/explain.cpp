@@ -446,6 +446,19 @@ std::string broken_rule_text(const Violation& violation) {
   return text;
 }
 
+int64_t time_of_last_answer_ns(const RunResult& result) {
+  // A violation such as a stale read becomes visible only when all the client requests involved
+  // have ended. So return the end time of the last request.
+  const std::vector<InvolvedRequest> involved = involved_requests(result);
+  // If the violation does not concern any client request, use the time at which the run ended,
+  // because a run stops at its first violation.
+  int64_t at_ns = involved.empty() ? result.sim_time.count() : 0;
+  for (const InvolvedRequest& request : involved) {
+    at_ns = std::max(at_ns, request.return_ns.value_or(request.invoke_ns));
+  }
+  return at_ns;
+}
+
 }  // namespace
 
 bool checks_final_state(Oracle oracle) {
@@ -473,16 +486,13 @@ int64_t violation_ns(const RunResult& result, const Story& story) {
   if (commit != nullptr && result.violation->oracle == Oracle::kWitness) {
     return commit->at.time_since_epoch().count();
   }
-  // A violation such as a stale read becomes visible only when all the client requests involved
-  // have ended. So return the end time of the last request.
-  const std::vector<InvolvedRequest> involved = involved_requests(result);
-  // If the violation does not concern any client request, use the time at which the run ended,
-  // because a run stops at its first violation.
-  int64_t at_ns = involved.empty() ? result.sim_time.count() : 0;
-  for (const InvolvedRequest& request : involved) {
-    at_ns = std::max(at_ns, request.return_ns.value_or(request.invoke_ns));
-  }
-  return at_ns;
+  return time_of_last_answer_ns(result);
+}
+
+VirtualTime violation_time(const RunResult& result) {
+  // A runner goes on with other tests after one has failed.
+  if (result.violates(Oracle::kTest) && result.scene) return result.scene->at;
+  return VirtualTime(Duration(time_of_last_answer_ns(result)));
 }
 
 Outline outline_of(const Subject& subject, const RunResult& result, const Story& story,

@@ -25,6 +25,10 @@ std::vector<InvolvedRequest> involved_requests(const RunResult& result);
 // REQUIRES: `result` contains a violation, and `story` is from the same run.
 int64_t violation_ns(const RunResult& result, const Story& story);
 
+// The same for a run without a Story: when the violation has shown.
+// REQUIRES: `result` contains a violation.
+VirtualTime violation_time(const RunResult& result);
+
 // A short version of a run's trace, with only the lines that a person needs to understand what
 // happened.
 struct Outline {

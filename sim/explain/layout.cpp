@@ -1,5 +1,7 @@
 #include "sim/explain/layout.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "core/text.h"
@@ -75,6 +77,15 @@ std::string wrapped_lines(std::string_view text) {
     text.remove_prefix(std::min(line.size() + 1, text.size()));
   }
   return lines;
+}
+
+size_t line_count(std::string_view text) {
+  return static_cast<size_t>(std::ranges::count(text, '\n'));
+}
+
+std::string coloured(std::string_view text, Colour colour) {
+  if (colour == Colour::kNone) return std::string(text);
+  return fmt::format("\033[1;{}m{}\033[0m", static_cast<int>(colour), text);
 }
 
 std::vector<std::string> message_lines(std::string_view message) {

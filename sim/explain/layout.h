@@ -1,6 +1,7 @@
 // The layout of text for people, which the terminal, stories and pages share.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,6 +16,13 @@ inline constexpr size_t kColumnCountMax = 100;
 std::string wrapped(std::string_view prefix, std::string_view text);
 // The same for each line of `text`, whose indentation stays.
 std::string wrapped_lines(std::string_view text);
+
+size_t line_count(std::string_view text);
+
+// The codes of a terminal.
+enum class Colour : uint8_t { kNone = 0, kRed = 31, kGreen, kYellow, kBlue, kMagenta, kCyan };
+// Call this only for a terminal, and after wrapped(), which would spell the codes out.
+std::string coloured(std::string_view text, Colour colour);
 
 // Splits the message of a violation, so that each request and each quoted line stands alone. Stored
 // results have only this text.

@@ -10,8 +10,6 @@
 namespace tally::sim {
 namespace {
 
-using GivenNames = std::map<std::string, std::string>;  // by "n1"
-
 GivenNames given_names(const Story& story) {
   GivenNames names;
   for (const TraceLine& line : story.lines()) {
@@ -19,18 +17,6 @@ GivenNames given_names(const Story& story) {
       names[to_string(Who::node(line.targets[0] + 1))] = line.effects[0].text;
   }
   return names;
-}
-
-// Replaces only whole words, so that a path such as /data/n1 stays.
-std::string with_given_names(std::string_view text, const GivenNames& names) {
-  std::string named;
-  while (!text.empty()) {
-    const std::string word(text.substr(0, std::max<size_t>(1, text.find_first_of(" ,;()'"))));
-    const auto name = names.find(word);
-    named += name == names.end() ? word : name->second;
-    text.remove_prefix(word.size());
-  }
-  return named;
 }
 
 // The requests of a violation contradict each other from their last answer on. Returns the line of
@@ -82,6 +68,17 @@ void move_fault_label(std::string& text, std::string& column) {
 }
 
 }  // namespace
+
+std::string with_given_names(std::string_view text, const GivenNames& names) {
+  std::string named;
+  while (!text.empty()) {
+    const std::string word(text.substr(0, std::max<size_t>(1, text.find_first_of(" ,;()'"))));
+    const auto name = names.find(word);
+    named += name == names.end() ? word : name->second;
+    text.remove_prefix(word.size());
+  }
+  return named;
+}
 
 TraceLine node_name_line(VirtualTime at, uint32_t host, std::string name) {
   TraceLine line{at, {Who::kWorld}, fmt::format("the name of n{}", host + 1), TraceLine::kStep};

@@ -26,9 +26,10 @@ std::string lifetime_operation_error(const ClientOperation& operation) {
     is_valid =
         reader.is_complete() && name.starts_with(kWindowPrefix) && counter_name_error(name).empty();
   }
-  return is_valid ? ""
-                  : "has a request for another state machine, but the run has counters, because "
-                    "workload.map is false; it needs the field counter, and either add or get";
+  return is_valid
+             ? ""
+             : "has a wrong request: workload.map is false, so the run has counters, which take "
+               "only 'add NAME NUMBER' and 'get NAME'";
 }
 
 }  // namespace tally::sim

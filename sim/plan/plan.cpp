@@ -57,6 +57,12 @@ bool is_sure_to_take_effect(const Fault& fault, const Params& params) {
   return traits.always_takes_effect;
 }
 
+std::vector<int64_t> all_nodes(const Params& params) {
+  std::vector<int64_t> all;
+  for (int64_t id = 1; id <= params.nodes(); ++id) all.push_back(id);
+  return all;
+}
+
 std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   const auto bits = [&](int64_t key) {
     return draw(seed, static_cast<uint64_t>(Stream::kHealedNodes), static_cast<uint64_t>(key));

@@ -18,6 +18,9 @@ namespace tally::sim {
 // modulo the data's size. The limit is larger than any simulated disk, so every byte can be hit.
 inline constexpr int64_t kDamageOffsetMax = (int64_t{1} << 50) - 1;
 
+// The counter that a client increments after the faults, to test that the nodes work again.
+inline constexpr std::string_view kProbeCounter = "liveness";
+
 // Returns the scenario that is used when the user names none. For three seeds in four, it generates
 // random parameters and faults. For the fourth, it runs a prepared test from scenarios/ with
 // small random changes.
@@ -45,6 +48,8 @@ std::vector<Fault> expand_repeats(const Fault& fault);
 // the choice in the fault. Faults that already have a choice are left unchanged.
 void draw_random_followers(uint64_t seed, const Params& params, std::vector<Fault>& plan);
 
+// Returns the ids of all nodes, in ascending order.
+std::vector<int64_t> all_nodes(const Params& params);
 // Chooses the nodes to heal (restart and reconnect) at the end of a run: either all nodes, or a
 // random quorum. Returns their ids in ascending order.
 std::vector<int64_t> draw_healed(uint64_t seed, const Params& params);
@@ -53,8 +58,8 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params);
 // are valid.
 PlanError repeat_error(const Fault& fault);
 
-// Fills in missing fault ids and validates the faults. On an error, `culprit` is the index of the
-// first invalid fault.
+// Fills in missing fault ids and the target of ISOLATE_LEADER, and validates the faults. On an
+// error, `culprit` is the index of the first invalid fault.
 PlanError assign_ids_and_validate(const Subject& subject, std::vector<Fault>& plan,
                                   const Params& params, size_t& culprit);
 
@@ -78,6 +83,8 @@ std::string trigger_text(const Trigger& trigger);
 // Returns a text that describes a fault, such as "fault 3: crash n2 for 400 ms". Used in traces and
 // reports.
 std::string fault_text(const Fault& fault);
+// The same without its number.
+std::string fault_action_text(const Fault& fault);
 // Such as "5.12 ms".
 std::string delay_text(int64_t length_us);
 // Describes the targets or the peers of a fault, such as "the leader, 2 random followers".

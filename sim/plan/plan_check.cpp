@@ -385,6 +385,8 @@ PlanError assign_ids_and_validate(const Subject& subject, std::vector<Fault>& pl
     culprit = static_cast<size_t>(position);
     ++position;
     if (!fault.has_id()) fault.set_id(position);
+    if (fault.kind() == ISOLATE_LEADER && fault.target().empty())
+      fault.add_target()->set_role(LEADER);
     if (!ids.insert(fault.id()).second) {
       return {fmt::format("two faults have id {}", fault.id()), "id"};
     }

@@ -378,7 +378,11 @@ std::string fault_name(FaultKind kind) { return lower_case(FaultKind_Name(kind))
 std::string group_name(Group group) { return lower_case(Group_Name(group)); }
 
 std::string fault_text(const Fault& fault) {
-  std::string text = fmt::format("fault {}: {}", fault.id(), action_text(fault));
+  return fmt::format("fault {}: {}", fault.id(), fault_action_text(fault));
+}
+
+std::string fault_action_text(const Fault& fault) {
+  std::string text = action_text(fault);
   if (fault.trigger().first_start()) text += ", during the first start";
   if (fault.sent_arrive()) text += ", but let messages in flight arrive";
   if (restarts_at_once(fault)) text += ", with an immediate restart";

@@ -180,6 +180,8 @@ std::string parse_text(std::string_view text, std::string_view name, UnknownFiel
   return parsed ? std::string() : fmt::format("{}: the text could not be parsed", name);
 }
 
+std::string print_line(const ProtoMessage& message) { return printable(one_line(message)); }
+
 std::string print_text(const ProtoMessage& message) {
   std::string out;
   print_fields(message, "", out);

@@ -56,5 +56,7 @@ std::string parse_text(std::string_view text, std::string_view name, UnknownFiel
 // Converts `message` to protobuf text format. A nested message is printed on one line if it fits in
 // 100 columns.
 std::string print_text(const google::protobuf::Message& message);
+// The same in one line, without its end.
+std::string print_line(const google::protobuf::Message& message);
 
 }  // namespace tally::sim

@@ -32,6 +32,10 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
     all_hosts_.push_back(
         nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, records_, number)).get());
   }
+  if (Chronicle* chronicle = run.narrator.chronicle()) {
+    for (const auto& node : nodes_)
+      chronicle->lanes[node->number()].name = printable(setup.host_name(node->number()));
+  }
   if (setup.test) test_node_ = nodes_[*setup.test].get();
   if (setup.has_project()) findings_.name_nodes(setup.node_names);
   clients_ = !setup.templates.empty() ? make_template_clients(programs_, run.clients, nodes_)
@@ -44,6 +48,8 @@ void ProcessCluster::after_step(Host& host) {
   ProcessHost& node = *nodes_[host.number()];
   for (const Note& note : node.last_notes()) {
     count_note(node, note.kind);
+    if (Chronicle* chronicle = run_.narrator.chronicle())
+      chronicle->record_note(programs_.now(), node, note);
     // Faults that have spared a node while it was prepared act on it now.
     if (note.kind == NoteKind::recovered && node.program().launch().prepare) {
       run_.faults.set_disk_faults(node);
@@ -59,6 +65,20 @@ void ProcessCluster::record(Digest& digest) {
   uint64_t all = 0;
   for (const Program* program : programs_.all) all = draw(all, program->machine().digest());
   digest.fold(all);
+  if (Chronicle* chronicle = run_.narrator.chronicle()) {
+    const Host* leader_host = leader();
+    for (const auto& node : nodes_) {
+      const bool has_run =
+          chronicle->lanes[node->number()].spans.back().standing != Standing::kDown;
+      if (node.get() == test_node_ && has_run != node->has_node()) {
+        chronicle->record_line(programs_.now(), Who::node(node->id().value()),
+                               has_run ? "ends its test" : "starts its test");
+      }
+      const Standing role = node.get() == leader_host ? Standing::kLeader : Standing::kFollower;
+      chronicle->record_standing(programs_.now(), *node, run_.hosts.network,
+                                 node->has_node() ? role : Standing::kDown);
+    }
+  }
   if (run_.story == nullptr) return;
   for (const auto& node : nodes_) {
     Story::NodeState state;
@@ -246,8 +266,10 @@ void ProcessCluster::report_lacks() {
 
 void ProcessCluster::count_work() {
   const std::vector<uint64_t>& fired = run_.faults.fired();
-  for (const auto& [kind, at] : run_.faults.first_fired_at()) {
-    run_.result.work.faults[fault_name(kind)].good = fired[static_cast<size_t>(kind)];
+  const std::map<FaultKind, VirtualTime> felt = run_.faults.first_fired_at();
+  for (const FaultKind kind : random_kinds()) {
+    const uint64_t count = fired[static_cast<size_t>(kind)];
+    if (count > 0 || felt.contains(kind)) run_.result.work.faults[fault_name(kind)].good = count;
   }
   for (const auto& [kind, count] : run_.faults.unfelt())
     run_.result.work.faults[fault_name(kind)].bad = count;
@@ -310,6 +332,11 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   findings_.end_run();
   for (const auto& node : nodes_) node->finish();
   clients_->judge(result, run_.story);
+  if (Chronicle* chronicle = run_.narrator.chronicle(); chronicle && result.history.empty()) {
+    Story only_requests(0, 0);
+    add_calls_to(only_requests, history_);
+    chronicle->requests = only_requests.requests();
+  }
   findings_.conclude(result);
   if (!findings_.oracles().limit()) check_if_vacuous(!programs_.setup.has_free_clients);
   report_lacks();

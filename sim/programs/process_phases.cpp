@@ -168,8 +168,8 @@ void ProcessCluster::enter(Phase phase) {
       if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
       return clients_->prepare();
     case Phase::kTest:
-      run_.narrator.write_line(
-          {now, {Who::kPhase}, "the cluster is ready; faults and operations count from here"});
+      run_.narrator.write_main_line(now, {Who::kPhase},
+                                    "the cluster is ready; faults and operations count from here");
       deadline_ = VirtualTime::max();
       if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
       run_.faults.schedule();

@@ -26,6 +26,8 @@ void RaftCluster::start() {
   EventQueue& queue = run_.hosts.queue;
   for (const auto& host : raft_hosts()) all_hosts_.push_back(host.get());
   io_error_counts_.resize(all_hosts_.size());
+  if (Chronicle* chronicle = run_.narrator.chronicle())
+    chronicler_.emplace(*chronicle, raft_hosts(), run_.hosts.network);
   sim_clients_ =
       std::make_unique<SimClients>(run_.spec.seed, params, run_.clients, queue, run_.hosts.network,
                                    oracles(), run_.workload, has_sessions());
@@ -128,10 +130,13 @@ void RaftCluster::after_step(Host& stepped) {
                                .peers = {&note.peer, note.peer == kNoNode ? 0U : 1U}});
     if (is_healed_) liveness_->on_note(host, note);
   }
+  if (chronicler_) chronicler_->after_step(now(), host);
   // The disk reports this, because a node with a bug might not.
   const uint64_t error_count = host.disk().io_error_count();
   if (std::exchange(io_error_counts_[host.number()], error_count) != error_count) {
     count_note(host, NoteKind::disk_error);
+    if (Chronicle* chronicle = run_.narrator.chronicle())
+      chronicle->record_note(now(), host, {.kind = NoteKind::disk_error, .peer = kNoNode});
     if (run_.narrator.is_enabled()) {
       run_.narrator.write_line({.at = now(),
                                 .who = Who::node(host.id().value()),
@@ -147,6 +152,7 @@ void RaftCluster::after_step(Host& stepped) {
 }
 
 void RaftCluster::record(Digest& /*digest*/) {
+  if (chronicler_) chronicler_->after_event(now(), has_status() && reported().commit_index);
   if (run_.story == nullptr) return;
   Story& story = *run_.story;
   for (const auto& host : raft_hosts()) {
@@ -217,12 +223,8 @@ void RaftCluster::begin_liveness() {
 // run. These nodes must then show that they can commit entries again.
 std::vector<int64_t> RaftCluster::nodes_to_heal() const {
   const RunSpec& spec = run_.spec;
-  if (!needs_all_nodes()) {
-    return spec.healed.empty() ? draw_healed(spec.seed, spec.params) : spec.healed;
-  }
-  std::vector<int64_t> all;
-  for (int64_t id = 1; id <= spec.params.nodes(); ++id) all.push_back(id);
-  return all;
+  if (needs_all_nodes()) return all_nodes(spec.params);
+  return spec.healed.empty() ? draw_healed(spec.seed, spec.params) : spec.healed;
 }
 
 VirtualTime RaftCluster::silent_until(const Host& host) const {
@@ -251,6 +253,11 @@ void RaftCluster::judge() {
   sim_clients_->finish();
   finish_local_reads();
   if (run_.story != nullptr) run_.workload.add_requests_to(*run_.story);
+  if (Chronicle* chronicle = run_.narrator.chronicle()) {
+    Story only_requests(0, 0);
+    run_.workload.add_requests_to(only_requests);
+    chronicle->requests = only_requests.requests();
+  }
   // If the run has already failed, the workload skips its checks. We still call it because it also
   // saves the clients' operations in `result`, which helps to debug the failure.
   if (oracles().violation() || oracles().limit()) {

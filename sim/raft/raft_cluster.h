@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "sim/raft/message_narrator.h"
+#include "sim/raft/raft_chronicler.h"
 #include "sim/raft/raft_host.h"
 #include "sim/raft/raft_oracles.h"
 #include "sim/raft/sim_clients.h"
@@ -182,7 +183,8 @@ class RaftCluster : public Cluster {
   // These two exist from start() on.
   std::unique_ptr<SimClients> sim_clients_;
   std::unique_ptr<LivenessPhase> liveness_;
-  bool is_healed_ = false;  // the liveness phase has begun
+  std::optional<RaftChronicler> chronicler_;  // if the run keeps a chronicle
+  bool is_healed_ = false;                    // the liveness phase has begun
   uint64_t down_count_ = 0;
   std::vector<uint64_t> io_error_counts_;  // by host: those that were noted
   // The message that is being delivered. This is a member, and not a local variable, so that its

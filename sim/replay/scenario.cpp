@@ -17,6 +17,7 @@
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/counter_request.h"
 
 namespace tally::sim {
 namespace {
@@ -177,7 +178,7 @@ std::string operation_error(const Subject& subject, const ClientOperation& opera
   }
   const std::string name_error = counter_name_error(operation.counter());
   if (!name_error.empty()) return "has an invalid counter name: " + name_error;
-  if (operation.counter() == "liveness") {
+  if (operation.counter() == kProbeCounter) {
     return "uses the counter 'liveness', which is reserved for the liveness phase";
   }
   if (operation.get() == operation.has_add()) return "needs either add or get: true, but not both";
@@ -193,10 +194,10 @@ std::string operation_error(const Subject& subject, const ClientOperation& opera
 
 // Checks that all increments of one counter have the same sign. The simulator can check the
 // counter's final value and the clients' answers only if this is the case.
-std::string signs_error(const Scenario& scenario, int& culprit) {
+std::string signs_error(const std::vector<ClientOperation>& operations, int& culprit) {
   std::map<std::string, bool> negative;
-  for (culprit = 0; culprit < scenario.operation_size(); ++culprit) {
-    const ClientOperation& operation = scenario.operation(culprit);
+  for (culprit = 0; culprit < std::ssize(operations); ++culprit) {
+    const ClientOperation& operation = operations[static_cast<size_t>(culprit)];
     if (operation.get() || operation.add() == 0) continue;
     const auto [first, added] = negative.emplace(operation.counter(), operation.add() < 0);
     if (first->second == (operation.add() < 0)) continue;
@@ -212,8 +213,8 @@ std::string signs_error(const Scenario& scenario, int& culprit) {
 // returns an empty string if all items pass.
 template <class Items, class Check>
 std::string first_error(const Items& items, std::string_view prefix, int& culprit, Check check) {
-  for (culprit = 0; culprit < items.size(); ++culprit) {
-    const std::string error = check(items[culprit]);
+  for (culprit = 0; culprit < std::ssize(items); ++culprit) {
+    const std::string error = check(items.begin()[culprit]);
     if (error.empty()) continue;
     // The list may be long, and the user needs to know which item is wrong. So put a label such as
     // "operation 3" in front of the error. People count from 1, so add 1 to the index.
@@ -302,6 +303,16 @@ std::string ignored_assignment_error(const Subject& subject, const Params& assig
                      FaultKind_Name(*kind));
 }
 
+// A written scenario heals all nodes. But `shrink` of the releases up to 0.7.0 has left `healed`
+// out if the seed draws the same nodes, and the violation that it expects may need a frozen node.
+std::vector<int64_t> default_healed(const Scenario& scenario, uint64_t seed, const Params& params) {
+  if (scenario.swarm() || scenario.varied() ||
+      std::ranges::any_of(scenario.expect(), &Expect::has_violation)) {
+    return draw_healed(seed, params);
+  }
+  return all_nodes(params);
+}
+
 // Draws what `scenario` leaves open, lets `assigned` override both, and validates the result.
 std::string plan_run(const Subject& subject, Scenario scenario, const Params& assigned,
                      uint64_t seed, RunSpec& spec, ScenarioPart* culprit) {
@@ -364,17 +375,19 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
   spec.healed.assign(scenario.healed().begin(), scenario.healed().end());
   error = healed_error(spec.healed, nodes);
   if (!error.empty()) return error_in("healed", 0, error);
-  if (spec.healed.empty()) spec.healed = draw_healed(seed, spec.params);
+  if (spec.healed.empty()) spec.healed = default_healed(scenario, seed, spec.params);
   int index = 0;
   spec.noise.assign(scenario.noise().begin(), scenario.noise().end());
   error = first_error(scenario.noise(), "noise", index,
                       [&](const NoiseEvent& noise) { return noise_error(noise, spec.params); });
   if (!error.empty()) return error_in("noise", index, error);
   spec.operations.assign(scenario.operation().begin(), scenario.operation().end());
-  error = first_error(scenario.operation(), "operation", index, [&](const ClientOperation& one) {
+  if (subject.has_counters(spec.params))
+    std::ranges::for_each(spec.operations, spell_out_counter_request);
+  error = first_error(spec.operations, "operation", index, [&](const ClientOperation& one) {
     return operation_error(subject, one, spec.params);
   });
-  if (error.empty()) error = signs_error(scenario, index);
+  if (error.empty()) error = signs_error(spec.operations, index);
   if (!error.empty()) return error_in("operation", index, error);
   error = first_error(scenario.expect(), "", index,
                       [&](const Expect& expect) { return expect_error(expect, nodes); });
@@ -404,8 +417,8 @@ std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint
     }
   }
   // A variation that does not fit the user's options gives way to the scenario itself.
-  const std::optional<Scenario> variation =
-      subject.planner->choose(subject, scenario, assigned, seed);
+  std::optional<Scenario> variation = subject.planner->choose(subject, scenario, assigned, seed);
+  if (variation) variation->set_varied(true);
   if (variation && plan_run(subject, *variation, assigned, seed, spec, nullptr).empty()) {
     spec.variation_of = variation->name();
     return {};

@@ -810,9 +810,9 @@ class UsualSteps {
   void shorten_run() {
     step_ = "healed nodes";
     // `spec.healed` lists the nodes that the simulator restarts and reconnects at the end of the
-    // run. Try the default list for this seed. If the run still fails, the scenario file can omit
-    // the list.
-    accept_change([](RunSpec& spec) { spec.healed = draw_healed(spec.seed, spec.params); });
+    // run. A run without frozen nodes is easier to understand.
+    if (best_.subject.source.empty())
+      accept_change([](RunSpec& spec) { spec.healed = all_nodes(spec.params); });
     step_ = "end earlier";
     // Make the run end earlier.
     const std::vector<int64_t> points = time_points(best_);

@@ -202,7 +202,12 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   // List only the parameters that differ from their defaults.
   clear_default_fields(spec.subject.planner->calm(), *scenario.mutable_params());
   if (scenario.params().ByteSizeLong() == 0) scenario.clear_params();
-  if (spec.healed == draw_healed(spec.seed, spec.params)) scenario.clear_healed();
+  // The file must heal the same nodes when its `expect` is changed. Programs are always all healed.
+  const std::vector<int64_t> all = all_nodes(spec.params);
+  if (!spec.subject.source.empty() ||
+      (std::ranges::equal(scenario.healed(), all) && draw_healed(spec.seed, spec.params) == all)) {
+    scenario.clear_healed();
+  }
   Expect& expect = *scenario.add_expect();
   expect.set_violation(oracle);
   expect.set_clause(violation.clause);

@@ -119,8 +119,7 @@ Requests counter_requests() {
           .has_counters = true,
           .error =
               [](const std::string&) {
-                return "these counters take no `request`, but `counter` with `add` or `get`; only "
-                       "Tally's counters have lifetimes";
+                return "these counters take only 'add NAME NUMBER' and 'get NAME'";
               }};
 }
 
@@ -175,7 +174,7 @@ void CounterWorkload::draw_query(uint64_t random, ClientOperation& operation) co
 }
 
 void CounterWorkload::choose_probe(ClientOperation& operation) const {
-  operation.set_counter("liveness");
+  operation.set_counter(std::string(kProbeCounter));
   operation.set_add(1);
 }
 

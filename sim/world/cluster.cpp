@@ -24,6 +24,9 @@ void Cluster::count_note(const Host& host, NoteKind kind, NodeId peer) {
 }
 
 void Cluster::end_faults() {
+  if (Chronicle* chronicle = run_.narrator.chronicle();
+      chronicle != nullptr && run_.faults.has_begun())
+    chronicle->record_line(run_.hosts.queue.now(), {Who::kPhase}, "all faults end");
   run_.faults.stop();
   run_.hosts.network.heal();
   run_.hosts.tcp->heal();

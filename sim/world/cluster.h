@@ -54,7 +54,8 @@ class Cluster {
   virtual void on_event(const Event& event) = 0;
   // Called each time that the host's node has run.
   virtual void after_step(Host& host) = 0;
-  // Called at the end of each event. Adds what the world cannot see to the digest and the story.
+  // Called at the end of each event. Adds what the world cannot see to the digest, the story and
+  // the chronicle.
   virtual void record(Digest& digest) = 0;
   // Called between two events.
   virtual void after_event() = 0;

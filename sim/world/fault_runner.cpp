@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "core/check.h"
@@ -52,6 +53,21 @@ Fault with_known_subject(Fault fault, std::optional<uint32_t> subject) {
   return fault;
 }
 
+// Returns the fault as a chronicle shows it: with the nodes that it has hit in place of roles.
+Fault as_it_has_hit(Fault fault, FaultKind kind, const std::vector<uint32_t>& targets,
+                    const std::vector<uint32_t>& peers, const std::vector<uint32_t>& unaffected) {
+  if (fault.kind() == TRANSFER && lets_leader_choose(fault)) return fault;
+  fault.set_kind(kind);
+  fault.clear_target();
+  fault.clear_peer();
+  for (const uint32_t number : std::set(targets.begin(), targets.end())) {
+    if (!contains(unaffected, number)) fault.add_target()->set_node(number + 1);
+  }
+  for (const uint32_t number : std::set(peers.begin(), peers.end()))
+    fault.add_peer()->set_node(number + 1);
+  return fault;
+}
+
 DiskPoint disk_point(const Fault& fault) {
   return static_cast<DiskPoint>(fault.point() - CrashPoint_MIN);
 }
@@ -78,7 +94,13 @@ void FaultRunner::begin(size_t position) {
       fault.target(), [](const Target& one) { return one.has_role() && one.role() == LEADER; });
   const bool lacks_leader = is_for_leader && env_.cluster.leader() == nullptr;
   const uint64_t damage_count_before = damage_count_;
+  Chronicle* chronicle = env_.narrator.chronicle();
+  // The fault comes before what it causes at once.
+  const auto moment = chronicle ? chronicle->moment(env_.queue.now()) : Chronicle::Moment();
   bool effective = resolve_targets(position);
+  const Host* leader = env_.cluster.leader();
+  state.misses_leader = fault.kind() == ISOLATE_LEADER &&
+                        (leader == nullptr || !contains(state.targets, leader->number()));
   std::vector<uint32_t> unaffected;
   record_affected_hosts(state);
   if (effective) {
@@ -123,6 +145,11 @@ void FaultRunner::begin(size_t position) {
       env_.story->end_fault(position, env_.queue.now());
     }
   }
+  if (chronicle != nullptr) {
+    chronicle->hits.push_back(
+        {moment, as_it_has_hit(fault, is_only_crash ? CRASH : kind_of_effect(position),
+                               state.targets, state.peers, unaffected)});
+  }
   state.begun = true;
   state.begun_at = env_.queue.now();
   has_begun_ = true;
@@ -136,7 +163,8 @@ void FaultRunner::begin(size_t position) {
   // Count the fault in the statistics. A fault like "fail the next sync" is counted later instead,
   // when the sync actually fails.
   if (is_only_crash) {
-    count_fired_as(CRASH, state.begun_at);
+    ++fired_[CRASH];
+    note_first_firing(CRASH, state.begun_at);
   } else if (!traits_of(fault.kind()).waits_for_call && fault.kind() != OLD_COPY) {
     if (const auto now = env_.cluster.exposure_to(fault, state.targets, state.affected_links)) {
       exposures_[position] = *now;
@@ -157,12 +185,18 @@ void FaultRunner::begin(size_t position) {
   }
 }
 
+FaultKind FaultRunner::kind_of_effect(size_t position) const {
+  return fault_states_[position].misses_leader ? PARTITION : env_.plan[position].kind();
+}
+
 // Updates the statistics when a fault first has an effect: increments the counter for its kind, and
 // records which other kinds of faults are active at the same time.
 void FaultRunner::count_fired(size_t position) {
-  const FaultKind kind = env_.plan[position].kind();
+  const FaultKind kind = kind_of_effect(position);
   const FaultState& state = fault_states_[position];
-  count_fired_as(kind, state.begun_at);
+  ++fired_[static_cast<size_t>(kind)];
+  // A cluster file admits failures after the kinds of faults that it has chosen.
+  note_first_firing(env_.plan[position].kind(), state.begun_at);
   if (state.passage && state.subject && contains(state.targets, *state.subject) &&
       env_.plan[position].trigger().after_ms() == 0) {
     steps_.count_fault(*state.passage, kind);
@@ -175,13 +209,13 @@ void FaultRunner::count_fired(size_t position) {
                       (!traits_of(fault.kind()).waits_for_call || fault_states_[other].hit) &&
                       !exposures_.contains(other);
     // Damage that was declined is only a crash.
-    const bool has_fired = fired_[static_cast<size_t>(fault.kind())] > 0;
-    if (acts && has_fired && other != position) coincided_.insert(std::minmax(kind, fault.kind()));
+    const FaultKind other_kind = kind_of_effect(other);
+    const bool has_fired = fired_[static_cast<size_t>(other_kind)] > 0;
+    if (acts && has_fired && other != position) coincided_.insert(std::minmax(kind, other_kind));
   }
 }
 
-void FaultRunner::count_fired_as(FaultKind kind, VirtualTime begun_at) {
-  ++fired_[static_cast<size_t>(kind)];
+void FaultRunner::note_first_firing(FaultKind kind, VirtualTime begun_at) {
   VirtualTime& first = first_fired_at_.try_emplace(kind, begun_at).first->second;
   first = std::min(first, begun_at);
 }
@@ -493,7 +527,10 @@ bool FaultRunner::damage_disk(const Fault& fault, Host& host) {
   const std::string what = host.damage(fault);
   if (what.empty()) return false;
   ++damage_count_;
-  env_.narrator.write_line({env_.queue.now(), Who::node(host.id().value()), what});
+  const Who who = Who::node(host.id().value());
+  env_.narrator.write_line({env_.queue.now(), who, what});
+  if (Chronicle* chronicle = env_.narrator.chronicle())
+    chronicle->record_line(env_.queue.now(), who, what, Chronicle::Line::kDamage);
   return true;
 }
 
@@ -575,6 +612,9 @@ void FaultRunner::start_node(Host& host) {
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     if (keeps_host_down(position, host.number())) return;
   }
+  // The node may have gone down in this very event.
+  if (Chronicle* chronicle = env_.narrator.chronicle())
+    chronicle->record_standing(env_.queue.now(), host, env_.network, Standing::kDown);
   env_.narrator.forget_causes(host);
   if (env_.narrator.is_enabled()) env_.narrator.add_cause(host, "starts");
   steps_.on_start(host.number());
@@ -586,8 +626,8 @@ void FaultRunner::start_node(Host& host) {
     return;
   }
   if (!host.refusal().empty()) {
-    env_.narrator.write_line(
-        {env_.queue.now(), Who::node(host.id().value()), "cannot start: " + host.refusal()});
+    env_.narrator.write_main_line(env_.queue.now(), Who::node(host.id().value()),
+                                  "cannot start: " + host.refusal());
   }
   handle_node_exit(host, host.take_exit_reason());
 }
@@ -608,9 +648,9 @@ void FaultRunner::count_failed_sync(const Host& host) {
 void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kNone) return;
   env_.narrator.forget_causes(host);
-  env_.narrator.write_line(
-      {env_.queue.now(), Who::node(host.id().value()),
-       reason == Host::ExitReason::kCrashPoint ? "loses power during disk I/O" : host.exit_text()});
+  env_.narrator.write_main_line(
+      env_.queue.now(), Who::node(host.id().value()),
+      reason == Host::ExitReason::kCrashPoint ? "loses power during disk I/O" : host.exit_text());
   if (reason == Host::ExitReason::kCrashPoint) trace_undone_names(host);
   env_.cluster.on_node_down(host, /*is_killed=*/false);
   for (size_t position = 0; position < fault_states_.size(); ++position) {

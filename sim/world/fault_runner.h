@@ -132,7 +132,8 @@ class FaultRunner {
     bool flap_cut = false;
     // For a fault that repeats its action every Fault::period_ms: how often it has acted so far.
     uint64_t step_count = 0;
-    VirtualTime origin{};  // from which the times of its trigger count
+    bool misses_leader = false;  // an ISOLATE_LEADER has hit another node, so it is a PARTITION
+    VirtualTime origin{};        // from which the times of its trigger count
     VirtualTime begun_at{};
     // A fault such as "fail the next sync" or "drop the next vote request" does nothing until that
     // sync or message occurs. This flag is set when it does. For faults that act at once, the flag
@@ -189,7 +190,9 @@ class FaultRunner {
   bool damage(const Fault& fault, Host& host);
   void trace_undone_names(const Host& host);
   void count_fired(size_t position);
-  void count_fired_as(FaultKind kind, VirtualTime begun_at);
+  // The kind as which the fault counts, once it has begun.
+  FaultKind kind_of_effect(size_t position) const;
+  void note_first_firing(FaultKind kind, VirtualTime begun_at);
   bool is_felt(size_t position) const;
   void count_felt_faults();
   bool acts_on(size_t position, uint32_t number) const;

@@ -1,10 +1,7 @@
 #include "sim/world/narrator.h"
 
-#include <algorithm>
 #include <string_view>
 #include <utility>
-
-#include "core/text.h"
 
 namespace tally::sim {
 
@@ -75,10 +72,9 @@ void Narrator::write_line(TraceLine line) {
   if (story_ != nullptr) story_->add_line(std::move(line));
 }
 
-void Narrator::write_log(VirtualTime at, Who who, std::string_view line) {
-  std::string text(line.substr(0, line.find_last_not_of(" \t\r") + 1));
-  std::ranges::replace(text, '\t', ' ');
-  if (!text.empty()) write_line({at, who, printable(text), TraceLine::kLog});
+void Narrator::write_main_line(VirtualTime at, Who who, std::string words) {
+  if (chronicle_ != nullptr) chronicle_->record_line(at, who, words);
+  write_line({at, who, std::move(words)});
 }
 
 }  // namespace tally::sim

@@ -12,6 +12,7 @@
 
 #include "core/note.h"
 #include "core/wire/message.h"
+#include "sim/world/chronicle.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/host.h"
 #include "sim/world/story.h"
@@ -23,9 +24,12 @@ namespace tally::sim {
 // observes, and never affects the run. When tracing is off, it costs almost nothing.
 class Narrator {
  public:
-  // The trace can go to two places: `reader` gets each line at once, and `story` stores the lines
-  // for later. Pass null for either one if it is not needed. `story` must outlive the narrator.
-  Narrator(TraceReader reader, Story* story) : reader_(std::move(reader)), story_(story) {}
+  // `reader` gets each line at once, `story` stores all lines for later, and `chronicle` only the
+  // main ones. Each may be null. The last two must outlive the narrator.
+  Narrator(TraceReader reader, Story* story, Chronicle* chronicle = nullptr)
+      : reader_(std::move(reader)), story_(story), chronicle_(chronicle) {}
+  // Null unless RunSpec::keeps_chronicle is true.
+  Chronicle* chronicle() const { return chronicle_; }
   // Returns true if anybody reads or records the trace of this run. If nobody does, callers can
   // skip building the text for the trace.
   bool is_enabled() const {
@@ -60,8 +64,8 @@ class Narrator {
   void end_event() { running_host_ = kNoHost; }
 
   void write_line(TraceLine line);
-  // Writes a line that a program has printed. It may have any bytes.
-  void write_log(VirtualTime at, Who who, std::string_view line);
+  // Writes a line that the chronicle gets too. Call this even if is_enabled() returns false.
+  void write_main_line(VirtualTime at, Who who, std::string words);
 
   // The trace shows a node's inputs and its reactions on one line: "causes -> effects". The parts
   // become known one by one. This struct collects them until the line is printed.
@@ -91,6 +95,7 @@ class Narrator {
 
   TraceReader reader_;
   Story* story_;
+  Chronicle* chronicle_;
   // For each host, the trace text that has been collected but not printed yet.
   std::vector<Pending> pending_;
   // The index of the host that is running right now, or kNoHost. Used to say in the trace on which

@@ -68,6 +68,8 @@ struct RunSpec {
   // If true, the simulator records the causes of each event. World::story() returns them after the
   // run.
   bool explain = false;
+  // If true, World::chronicle() returns the main events after the run.
+  bool keeps_chronicle = false;
   // If true, everything that happens at random is recorded in RunResult::record, so that another
   // run can repeat it.
   bool record = false;

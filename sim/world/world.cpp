@@ -35,7 +35,10 @@ World::World(const RunSpec& spec)
       story_(spec.explain ? std::make_unique<Story>(static_cast<uint32_t>(spec.params.nodes()),
                                                     clients_.client_count())
                           : nullptr),
-      narrator_(spec.trace, story_.get()),
+      chronicle_(spec.keeps_chronicle
+                     ? std::make_unique<Chronicle>(static_cast<uint32_t>(spec.params.nodes()))
+                     : nullptr),
+      narrator_(spec.trace, story_.get(), chronicle_.get()),
       cluster_(spec_.subject.make_cluster(
           {.hosts = {first_seed_of(spec), spec_.params, queue_, network_, *workload_, &tcp_},
            .spec = spec_,

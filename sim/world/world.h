@@ -15,6 +15,7 @@
 #include <string>
 
 #include "sim/plan/scenario.pb.h"
+#include "sim/world/chronicle.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/cluster.h"
 #include "sim/world/digest.h"
@@ -51,6 +52,8 @@ class World {
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
   // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }
+  // REQUIRES: RunSpec::keeps_chronicle is true.
+  const Chronicle& chronicle() const { return *chronicle_; }
   // See Cluster::save_files(). Call this after run().
   std::string save_files(const std::string& directory) const {
     return cluster_->save_files(directory);
@@ -87,6 +90,7 @@ class World {
   const std::unique_ptr<Workload> workload_;
   ClientSchedule clients_;
   const std::unique_ptr<Story> story_;
+  const std::unique_ptr<Chronicle> chronicle_;
   Narrator narrator_;
   RunResult result_;
   const std::unique_ptr<Cluster> cluster_;

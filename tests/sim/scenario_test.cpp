@@ -15,8 +15,10 @@
 #include <utility>
 
 #include "sim/default_subject.h"
+#include "sim/plan/fault_kinds.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
+#include "sim/replay/corrections.h"
 #include "tests/effort.h"
 #include "tests/surroundings.h"
 
@@ -380,6 +382,33 @@ TEST(ScenarioText, InvalidSettingsGiveAnErrorThatNamesTheProblem) {
     const std::string error = spec_error(error_case.text);
     EXPECT_NE(error.find(error_case.error_part), std::string::npos)
         << error_case.text << "\n  gives: '" << error << "'";
+  }
+}
+
+TEST(ScenarioText, EveryRefusalHasALineToWrite) {
+  for (const ErrorCase& error_case : kErrorCases) {
+    Scenario scenario;
+    std::string line;
+    if (parse_scenario(error_case.text, "", scenario).empty()) {
+      RunSpec spec;
+      ScenarioPart culprit;
+      ASSERT_NE(make_run_spec(default_subject(), scenario, 1, {}, spec, &culprit), "");
+      line = corrected_line(default_subject(), scenario, 1, {}, culprit);
+    } else {
+      line = example_line(error_case.text);
+    }
+    EXPECT_NE(line, "") << error_case.text;
+    EXPECT_EQ(parse_scenario(line, "", scenario), "") << error_case.text;
+  }
+}
+
+TEST(ScenarioText, TheExampleOfEveryKindOfFaultIsValid) {
+  for (const FaultKind kind : default_subject().faults) {
+    if (traits_of(kind).group == FaultGroup::kServer) continue;
+    const std::string named = fmt::format("kind: {}", FaultKind_Name(kind));
+    const std::string line = example_line("fault { " + named + " at_ms: 5 }");
+    EXPECT_NE(line.find(named + " "), std::string::npos) << line;
+    EXPECT_EQ(spec_error(line), "") << line;
   }
 }
 

@@ -7,6 +7,7 @@
 
 #include "core/text.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/output/overview.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/runner/load.h"
 #include "sim/explain/explain.h"
@@ -30,6 +31,22 @@ std::string prepare(const SubjectChoice& choice, const RunOptions& options, Load
   return error;
 }
 
+int tell_run_without_violation(const Overview& overview, sim::RunResult result,
+                               const sim::Scenario& scenario, bool all) {
+  fmt::print("{}\n{}", overview.in_detail(all), overview.outcome());
+  sim::apply_expectations(scenario, result);
+  std::string text = "no checker has found a violation";
+  if (result.violation) {
+    text += ", but an expectation does not hold: " + result.violation->message;
+  } else if (!result.reason.empty()) {
+    text += ", but " + result.reason;
+  }
+  fmt::print("{}{}{}", sim::wrapped("", text),
+             labelled("next", "`run --trace text` prints every event, and `report` draws them"),
+             verdict_line(result));
+  return exit_code(result);
+}
+
 }  // namespace
 
 int explain_command(const SubjectChoice& choice, const RunOptions& options, bool all) {
@@ -38,7 +55,7 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
   const std::string error = prepare(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
   if (const int code = prepare_files(options, spec); code != kExitOk) return code;
-  spec.waits_for_recovery = true;
+  spec.waits_for_recovery = spec.keeps_chronicle = true;
   fmt::print(
       "{}", sim::wrapped(fmt::format("seed {}: ", spec.seed), run_title(options, loaded.scenario)));
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
@@ -62,26 +79,13 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
                  verdict_line(result));
       return kExitUnsupported;
     }
-    if (!result.violation) {
-      sim::RunResult judged = result;
-      sim::apply_expectations(loaded.scenario, judged);
-      if (judged.violation) {
-        fmt::print("{}{}",
-                   sim::wrapped(
-                       "", "no checker has found a violation, but an expectation does not hold: " +
-                               judged.violation->message),
-                   verdict_line(judged));
-        return exit_code(judged);
-      }
-      fmt::print(stderr,
-                 "{}: no checker has found a violation (verdict '{}'), so there is nothing to "
-                 "explain\n  `run --trace text` and `report` show any run\n",
-                 program_name(), sim::to_string(result.verdict));
-      fmt::print("{}", verdict_line(result));
-      return exit_code(result);
-    }
-    fmt::print("{}", explain_text(spec, result, world.story(), all ? 0 : kLineCountMax) +
-                         also_text(result));
+    const Overview overview(world, result, loaded.scenario);
+    if (!result.violation)
+      return tell_run_without_violation(overview, result, loaded.scenario, all);
+    const std::string lanes = overview.lanes();
+    fmt::print("{}{}{}{}", lanes, lanes.empty() ? "" : "\n",
+               explain_text(spec, result, world.story(), all ? 0 : kLineCountMax),
+               also_text(result));
     // A run that comes from a seed or from a saved failure is usually long, so suggest simplifying
     // it with `tallysim shrink`. A run from a scenario file is usually simple already.
     if (options.seed_given || loaded.capsule) {

@@ -66,6 +66,17 @@ Json json_of_violation(const Violation& violation) {
                                                              : violation.aliases.front())}});
 }
 
+std::string network_text(const sim::Params::Network& network) {
+  std::string text;
+  for (const auto& [verb, ppm] : {std::pair("loses", network.loss_ppm()),
+                                  {"repeats", network.duplicate_ppm() + network.replay_ppm()}}) {
+    if (ppm > 0)
+      sim::add_to_list(text, " and ",
+                       fmt::format("{} {:g} %", verb, static_cast<double>(ppm) / 10'000));
+  }
+  return text.empty() ? text : ", on a network that " + text + " of the messages";
+}
+
 }  // namespace
 
 Json violation_json(const RunResult& result) {
@@ -94,7 +105,6 @@ std::string run_header_text(const RunSpec& spec) {
   const std::string origin =
       spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
   const sim::Params& params = spec.params;
-  const int64_t loss_ppm = params.network().loss_ppm();
   return sim::wrapped_lines(
       fmt::format("seed {}, commit {}{}, {} planned{}\nsimulated: {}{}\n", spec.seed, commit_id(),
                   level_text(spec), counted(spec.plan.size(), "fault"), origin,
@@ -102,9 +112,7 @@ std::string run_header_text(const RunSpec& spec) {
                       ? printable(spec.subject.source.command->argument(0))
                       : counted(static_cast<uint64_t>(params.nodes()), "node") + " and " +
                             counted(static_cast<uint64_t>(params.workload().clients()), "client"),
-                  loss_ppm == 0 ? ""
-                                : fmt::format(", on a network that loses {:g} % of the messages",
-                                              static_cast<double>(loss_ppm) / 10'000)));
+                  network_text(params.network())));
 }
 
 std::string parameters_text(const RunSpec& spec) {
@@ -149,17 +157,12 @@ std::string faults_text(const RunResult& result) {
         fmt::format("{} x {}", result.faults_fired[kind],
                     sim::fault_words(sim::fault_name(static_cast<sim::FaultKind>(kind)))));
   }
-  return labelled("faults", text);
-}
-
-std::string operations_text(const RunResult& result) {
-  std::string text = fmt::format("operations: {} ok", with_commas(result.ops.ok));
-  for (const auto& [count, words] : {std::pair(result.ops.unknown, "with unknown outcome"),
-                                     {result.ops.rejected, "refused by the state machine"},
-                                     {result.ops.failed, "not applied"}}) {
-    if (count > 0) text += fmt::format(", {} {}", with_commas(count), words);
+  if (result.faults_without_effect > 0) {
+    sim::add_to_list(text, "; ",
+                     fmt::format("{}{} had no effect", result.faults_without_effect,
+                                 text.empty() ? "" : " more"));
   }
-  return text;
+  return labelled("faults", text);
 }
 
 std::string violation_text(const RunResult& result) {
@@ -208,7 +211,7 @@ std::string excuses_text(const sim::ExcuseCounts& excuses) {
 }
 
 std::string result_text(const RunResult& result, const sim::Subject& subject,
-                        const std::string& flags, uint64_t wall_ns) {
+                        const std::string& outcome, const std::string& flags, uint64_t wall_ns) {
   uint64_t fired = 0;
   for (const uint64_t count : result.faults_fired) fired += count;
   std::string tables =
@@ -216,25 +219,21 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
   tables += work_text(result.work) + properties_text(properties_of(result));
   if (result.scene) tables += stacks_text(result.scene->stacks);
   const Wording& wording = wording_of(subject);
+  if (!tables.empty() && !subject.source.command) tables.insert(0, "\n");
   std::string text = sim::wrapped_lines(tables) + violation_text(result);
   if (result.violation && !subject.source.command)
     text += wording.after_violation(*result.violation);
   text += also_text(result);
-  text += "\n" + faults_text(result);
-  text += labelled("tested", fmt::format("{} in {} ms of simulated time ({} ms real)",
-                                         counted(result.event_count, "event"),
-                                         with_commas(result.sim_time.count() / 1'000'000),
-                                         with_commas(wall_ns / 1'000'000)));
-  text += labelled(
-      "", fmt::format("{}{}{}", counted(fired, "fault"),
-                      result.faults_without_effect == 0
-                          ? std::string()
-                          : fmt::format(" ({} more had no effect)", result.faults_without_effect),
-                      subject.reports(NoteKind::committed)
-                          ? fmt::format(", {} {} committed", with_commas(result.committed_count),
-                                        result.committed_count == 1 ? "entry" : "entries")
-                          : ""));
-  if (!subject.has_test || result.ops.total() > 0) text += labelled("", operations_text(result));
+  text += "\n" + outcome + faults_text(result);
+  std::string tested =
+      fmt::format("{} in {} simulated ms ({} ms real), {}", counted(result.event_count, "event"),
+                  with_commas(result.sim_time.count() / 1'000'000),
+                  with_commas(wall_ns / 1'000'000), counted(fired, "fault"));
+  if (subject.reports(NoteKind::committed)) {
+    tested += fmt::format(", {} {} committed", with_commas(result.committed_count),
+                          result.committed_count == 1 ? "entry" : "entries");
+  }
+  text += labelled("tested", tested);
   text += wording.checked(result) + excuse_rows(result) + remark_rows(result.remarks) +
           advice_text(result, subject, flags);
   text += labelled_command("replay", run_command_line(result.seed, flags));

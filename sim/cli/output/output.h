@@ -55,9 +55,10 @@ std::string excuses_text(const sim::ExcuseCounts& excuses);
 std::string level_text(const sim::RunSpec& spec);
 
 // Returns the last lines of a run's output: its verdict and statistics. `replay` is a command that
-// repeats the run, `flags` come from run_flags(), and `wall_ns` is the real time of the run.
+// repeats the run, `outcome` comes from Overview, `flags` from run_flags(), and `wall_ns` is the
+// real time of the run.
 std::string result_text(const sim::RunResult& result, const sim::Subject& subject,
-                        const std::string& flags, uint64_t wall_ns);
+                        const std::string& outcome, const std::string& flags, uint64_t wall_ns);
 std::string result_json(const sim::RunResult& result, const std::string& replay, uint64_t wall_ns);
 
 // Returns a shell command that repeats the run of this seed.

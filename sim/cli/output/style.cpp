@@ -19,8 +19,9 @@ std::string label_column(std::string_view label) {
 
 std::string badge(std::string_view word, int exit_code) {
   if (!has_colours(STDOUT_FILENO)) return std::string(word);
-  const int colour = exit_code == kExitOk ? 32 : exit_code == kExitViolation ? 31 : 33;
-  return fmt::format("\033[1;{}m{}\033[0m", colour, word);
+  return coloured(word, exit_code == kExitOk          ? sim::Colour::kGreen
+                        : exit_code == kExitViolation ? sim::Colour::kRed
+                                                      : sim::Colour::kYellow);
 }
 
 std::string labelled(std::string_view label, std::string_view text) {

@@ -12,12 +12,10 @@ namespace {
 
 std::string checked_in_code(const sim::RunResult& result) {
   if (!result.is_ok() || !result.reason.empty()) return {};
-  std::string text =
-      labelled("", fmt::format("checked: the nodes after every event, the clients' answers{}",
-                               result.liveness_excused ? "" : ", and the recovery"));
-  if (result.answers.judged == 0) return text;
-  return text + labelled("", fmt::format("{} answers, in the last phase, also had to succeed",
-                                         result.answers.judged));
+  std::string text = "checked: the nodes after every event, all answers";
+  if (!result.liveness_excused) text += ", and the recovery";
+  if (result.answers.judged > 0) text += " with " + counted(result.answers.judged, "answer");
+  return labelled("", text);
 }
 
 // There is nothing to shrink in an error of the cluster file, or in an unmet expectation.
@@ -33,10 +31,9 @@ std::string next_row(const sim::RunResult& result, const std::string& flags,
 }
 
 std::string advice_for_code(const sim::RunResult& result, const std::string& flags) {
-  return next_row(
-      result, flags,
-      fmt::format("add --trace text to follow this run, or see it in your browser with `{} play`",
-                  program_name()));
+  if (result.violation && is_bug(*result.violation)) return next_row(result, flags, {});
+  return labelled_command(
+      "next", fmt::format("{} explain --seed {}{}", program_name(), result.seed, flags));
 }
 
 std::string advice_for_programs(const sim::RunResult& result, const std::string& flags) {

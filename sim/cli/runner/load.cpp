@@ -19,6 +19,7 @@
 #include "sim/explain/layout.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/scenario_texts.h"
+#include "sim/replay/corrections.h"
 
 namespace tally::tools {
 
@@ -229,15 +230,20 @@ std::string read_run(const std::string& name_or_file, LoadedRun& loaded) {
   // An empty file is probably the result of an interrupted save. Report an error, rather than
   // silently running a scenario without faults.
   if (has_only_comments(text)) {
-    return fmt::format("{}: the file is empty{}; it must contain a scenario or a capsule",
-                       path.string(), trimmed(text).empty() ? "" : " except for comments");
+    return sim::with_line_to_write(
+        fmt::format("{}: the file is empty{}; it must contain a scenario or a capsule",
+                    path.string(), trimmed(text).empty() ? "" : " except for comments"),
+        sim::example_line({}));
   }
   if (!sim::looks_like_capsule(text)) {
     std::string wrong =
         sim::parse_scenario(text, path.string(), loaded.scenario, &loaded.locations);
-    if (!wrong.empty() && (text.starts_with("nodes {") || text.find("\nnodes {") != text.npos))
+    if (!wrong.empty() && (text.starts_with("nodes {") || text.find("\nnodes {") != text.npos)) {
       wrong = fmt::format("{0} is a cluster file, and no scenario; give it as --cluster {0}",
                           shell_word(path.string()));
+    } else if (!wrong.empty()) {
+      wrong = sim::with_line_to_write(wrong, sim::example_line(text));
+    }
     loaded.is_built_in = std::ranges::count(sim::scenario_texts(), text) > 0;
     resolve_cluster_path(path, loaded.scenario);
     return wrong;
@@ -329,11 +335,22 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
   sim::ScenarioPart culprit;
   const std::string error =
       sim::make_run_spec(loaded.subject, loaded.scenario, seed, assignments, spec, &culprit);
-  if (!error.empty()) return sim::location_prefix(culprit, loaded.locations) + error;
+  if (!error.empty()) {
+    return sim::with_line_to_write(
+        sim::location_prefix(culprit, loaded.locations) + error,
+        corrected_line(loaded.subject, loaded.scenario, seed, assignments, culprit));
+  }
   for (const std::string& path :
        ignored_parameters(loaded.subject, loaded.scenario.params(), spec.params)) {
     fmt::print(stderr, "{}: warning: the parameter {} means nothing in this run\n", program_name(),
                path);
+  }
+  const auto late = std::ranges::find_if(spec.operations, [&](const sim::ClientOperation& one) {
+    return one.at_us() > spec.params.duration_ms() * 1000;
+  });
+  if (late != spec.operations.end() && !loaded.capsule && !loaded.scenario.varied()) {
+    fmt::print(stderr, "{}: warning: operation {} is never sent, because duration_ms is only {}\n",
+               program_name(), late - spec.operations.begin() + 1, spec.params.duration_ms());
   }
   if (spec.params.groups() > 1 && !sim::is_server_level(spec.params)) {
     fmt::print(stderr, "{}: warning: the node level simulates only the first of the {} groups\n",

@@ -15,6 +15,7 @@
 #include "core/counter/history.h"
 #include "core/text.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/output/overview.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/confirm.h"
@@ -176,6 +177,21 @@ bool write_plan(const std::string& path, RunSpec spec, const sim::Scenario& from
   return write_text_file(path, sim::scenario_text(scenario));
 }
 
+// A variation may not do what its scenario says.
+std::string description_text(const sim::Scenario& scenario) {
+  if (!scenario.has_story() || scenario.varied()) return {};
+  return sim::wrapped(
+      "", scenario.has_name() ? scenario.name() + ": " + scenario.story() : scenario.story());
+}
+
+// A trace takes the place of the lanes and the main events.
+std::string overview_text(const Overview& overview, const RunSpec& spec,
+                          const sim::Scenario& scenario, const std::string& summary) {
+  if (spec.trace != nullptr) return {};
+  return overview.on_one_screen(
+      sim::line_count(run_header_text(spec) + description_text(scenario) + summary));
+}
+
 // Prepares a run. Reads the scenario named in `options`, stores it in `loaded`, and fills in `spec`
 // from it. Prints the seed and the parameters of the run. Returns kExitOk on success, and otherwise
 // the exit code for the error.
@@ -194,7 +210,7 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
                                    counted(static_cast<uint64_t>(spec.params.nodes()), "node")));
   }
   spec.traces_calls = options.traces_calls;
-  spec.takes_stacks = !options.json;
+  spec.takes_stacks = spec.keeps_chronicle = !options.json;
   if (const int code = prepare_files(options, spec); code != kExitOk) return code;
   if (options.trace == "text" || options.traces_calls || !options.trace_filter.selects_all()) {
     const auto printer =
@@ -216,6 +232,7 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
     return kExitEnvironment;
   }
   fmt::print("{}", options.json ? run_header_json(spec) : run_header_text(spec));
+  if (!options.json) fmt::print("{}", description_text(loaded.scenario));
   if (options.prints_parameters && !options.json) fmt::print("{}", parameters_text(spec));
   std::fflush(stdout);
   return kExitOk;
@@ -414,16 +431,22 @@ int run_command(const SubjectChoice& choice, const RunOptions& options) {
   const int prepared = prepare(choice, options, loaded, spec);
   if (prepared != kExitOk) return prepared;
   const std::string replay = run_command_line(spec.seed, flags_of(choice, options));
-  return run_in_this_process(spec, [&](const sim::World& world, RunResult& result,
-                                       uint64_t wall_ns) {
-    sim::apply_expectations(loaded.scenario, result);
-    const bool written = (options.history.empty() || write_history(options.history, result)) &&
-                         save_files(options, world, result) == kExitOk;
-    fmt::print("{}", options.json
-                         ? result_json(result, replay, wall_ns)
-                         : result_text(result, spec.subject, flags_of(choice, options), wall_ns));
-    return written ? exit_code(result) : kExitEnvironment;
-  });
+  return run_in_this_process(
+      spec, [&](const sim::World& world, RunResult& result, uint64_t wall_ns) {
+        const RunResult checked = result;
+        sim::apply_expectations(loaded.scenario, result);
+        const bool written = (options.history.empty() || write_history(options.history, result)) &&
+                             save_files(options, world, result) == kExitOk;
+        if (options.json) {
+          fmt::print("{}", result_json(result, replay, wall_ns));
+        } else {
+          const Overview overview(world, checked, loaded.scenario);
+          const std::string summary = result_text(result, spec.subject, overview.outcome(),
+                                                  flags_of(choice, options), wall_ns);
+          fmt::print("{}{}", overview_text(overview, spec, loaded.scenario, summary), summary);
+        }
+        return written ? exit_code(result) : kExitEnvironment;
+      });
 }
 
 int replay_command(const SubjectChoice& choice, const RunOptions& options) {
@@ -455,6 +478,14 @@ int replay_command(const SubjectChoice& choice, const RunOptions& options) {
   if (prepared != kExitOk) return prepared;
   EventTexts events(spec);
   return run_in_this_process(spec, [&](const sim::World& world, RunResult& result, uint64_t) {
+    if (!options.json) {
+      constexpr size_t kVerdictLineCount = 12;
+      const Overview overview(world, result, loaded.scenario);
+      const std::string story = spec.trace ? "" : overview.on_one_screen(kVerdictLineCount);
+      const std::string outcome = overview.outcome();
+      for (const std::string& part : {story, outcome})
+        fmt::print("{}{}", part, part.empty() ? "" : "\n");
+    }
     sim::apply_expectations(loaded.scenario, result);
     sim::Divergence divergence;
     const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
