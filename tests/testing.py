@@ -94,6 +94,11 @@ def needs(*names):
     return decorate
 
 
+def can_plant_bugs():
+    """tools/dev/planted.py links with the objects that Ninja has built in build/release."""
+    return BUILD == (TOP / "build/release").resolve() and (BUILD / "build.ninja").exists()
+
+
 def preload_library(name):
     """Returns the library that is built from cluster/preload/NAME.cpp."""
     if "TALLY_SANITIZE" in os.environ:

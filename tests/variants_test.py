@@ -10,7 +10,7 @@ import unittest
 import testing
 
 sys.path.append(str(testing.TOP / "tools/dev"))
-import bugs  # noqa: E402
+import planted  # noqa: E402
 from variants import Build, Failed  # noqa: E402
 
 FILES = {
@@ -71,11 +71,11 @@ class Variants(unittest.TestCase):
 
 
 def test_every_planted_bug_applies():
-    patches = sorted(bugs.BUGS.glob("*.patch"))
+    patches = sorted(planted.BUGS.glob("*.patch"))
     assert patches
     for patch in patches:
         assert any(text != (testing.TOP / name).read_text("utf-8")
-                   for name, text in bugs.patched_files(patch).items()), patch
+                   for name, text in planted.patched_files(patch).items()), patch
 
 
 if __name__ == "__main__":

@@ -34,21 +34,17 @@ import contextlib
 import fcntl
 import json
 import os
-import pathlib
 import re
 import shlex
 import shutil
 import statistics
 import subprocess
 import sys
-import tempfile
 
-from variants import Build, Failed
+from planted import BUGS, BUILD, TOP, Bug, program_with, unknown_name_text
+from variants import Failed
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
-BUGS = TOP / "tests" / "bugs"
 WORK = TOP / "build" / "bugs"
-BUILD = TOP / "build" / "release"
 # The bugs that --smoke selects. Each is inserted into the code on purpose, to check that it is
 # detected. `./dev check` tests only these bugs, and `./dev check --full` tests all of them.
 SMOKE = ("reply-on-append", "no-log-check-in-vote", "prev-term-unchecked",
@@ -68,89 +64,19 @@ def run(command, **options):
                           stderr=subprocess.STDOUT, text=True, **options)
 
 
-def files_of(patch):
-    return set(re.findall(r"(?m)^(?:---|\+\+\+) [ab]/(\S+)", patch.read_text(encoding="utf-8")))
-
-
-def patched_files(patch):
-    """Returns the texts of the files that the patch changes, by their names."""
-    with tempfile.TemporaryDirectory() as directory:
-        copies = {name: pathlib.Path(directory, name) for name in files_of(patch)}
-        for name, copy in copies.items():
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            if (TOP / name).exists():
-                shutil.copyfile(TOP / name, copy)
-        done = run(["patch", "-p1", "--batch", "--forward", "--fuzz=1", "--reject-file=-",
-                    "--directory", directory, "--input", str(patch)])
-        if done.returncode != 0:
-            raise Failed(f"no longer applies:\n{done.stdout.rstrip()}")
-        return {name: copy.read_text(encoding="utf-8") for name, copy in copies.items()}
-
-
-def program_with(bug, build, jobs):
-    """Builds tallysim with this bug, and returns its path.
-
-    The program is kept, so that the seeds that have revealed the bug can be repeated later.
-    """
-    changes = patched_files(bug.patch) | build.commit_change(f"planted-{bug.name}")
-    program = WORK / "bin" / f"tallysim-{bug.name}"
-    if "--cluster" in bug.arguments:  # tallysim finds tallyd in its own folder
-        program = WORK / "bin" / bug.name / "tallysim"
-        build.make_variant("tallyd", changes, program.with_name("tallyd"), jobs)
-    build.make_variant("tallysim", changes, program, jobs)
-    return program
-
-
 def planted(names, jobs):
     """Yields each bug with the Future of its program.
 
     Most bugs change one unit, so several are built at once. No build runs beside a sweep.
     """
-    build = Build(TOP, BUILD)
     for at in range(0, len(names), jobs):
         some = [Bug(BUGS / f"{name}.patch") for name in names[at:at + jobs]]
         with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
-            programs = [pool.submit(program_with, bug, build, jobs // len(some)) for bug in some]
+            programs = [pool.submit(program_with, bug, jobs // len(some)) for bug in some]
         yield from zip(some, programs)
 
 
 # ---- Testing one bug ----------------------------------------------------------------------------
-
-
-class Bug:
-    def __init__(self, patch):
-        self.patch = patch
-        self.name = patch.stem
-        self.fields = {}
-        key = None
-        for line in patch.read_text(encoding="utf-8").splitlines():
-            if line.startswith(("diff ", "--- ")):
-                break
-            line = line.removeprefix("#").strip()
-            match = re.match(r"(Bug|Source|Oracle|Args):\s*(.*)", line)
-            if match:
-                key = match.group(1)
-                self.fields[key] = match.group(2)
-            elif key and line:
-                self.fields[key] += " " + line
-
-    def check_header(self):
-        missing = [key for key in ("Bug", "Source", "Oracle") if not self.fields.get(key)]
-        if missing:
-            raise Failed(f"its header lacks {', '.join(missing)}")
-
-    @property
-    def oracles(self):
-        return [name.strip() for name in self.fields.get("Oracle", "").split(",")]
-
-    @property
-    def arguments(self):
-        given = shlex.split(self.fields.get("Args", ""))
-        if {"--level", "--scenario", "--cluster"} & set(given):
-            return given
-        # Only the server level runs net/, and the node level finds all other bugs sooner.
-        is_in_net = "\n+++ b/net/" in self.patch.read_text(encoding="utf-8")
-        return [*given, "--level", "server" if is_in_net else "node"]
 
 
 def json_lines(text):
@@ -402,8 +328,7 @@ def parse_arguments():
     chosen = (arguments.only or []) + (list(SMOKE) if arguments.smoke else [])
     for name in chosen:
         if name not in names:
-            parser.error(f"tests/bugs/{name}.patch does not exist; the known bugs are: "
-                         f"{', '.join(names) or 'none'}")
+            parser.error(unknown_name_text(name))
     arguments.names = sorted(set(chosen)) or names
     return arguments
 

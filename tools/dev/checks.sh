@@ -81,13 +81,14 @@ targets_of_file() {  # FILE
       testing_test.py | variants_test.py) ;;
     cli_test.py) echo tallysim{,_disturbed,_unrelated} tallyd tallyctl tallyproxy ;;
     dev_test.py) echo all ;;
-    first_run_test.py) echo tallysim tallysim_run ;;
+    first_run_test.py | planted_test.py) echo tallysim tallysim_run ;;
     tutorial_test.py) echo tallysim tallysim_tutorial ;;
     cluster/*) echo tallysim tallyd tallyctl tallyproxy power_loss odd_system slow_disk ;;
     process/*) echo run_simulated static_probe ;;
     servers/search_bench_test.py) echo tallysim tallyd mutate_sync ;;
     servers/servers_test.py) echo tallysim tallyd tallyctl ;;
-    checker/* | servers/* | archive* | excuses* | play* | report* | server_* | *_page_test.py)
+    checker/* | servers/* | archive* | excuses* | overview* | play* | report* | server_* | \
+      *_page_test.py)
       echo tallysim
       ;;
     *) echo tallysim tallyd tallyctl tallyproxy tally_shared ;;

@@ -24,6 +24,7 @@ import sys
 
 import bugs
 import mutants_raft
+from variants import Build
 
 LIST = bugs.TOP / "tests" / "checker" / "mutants.txt"
 PROGRAM = "checker_tests"
@@ -112,7 +113,7 @@ def main():
         # Only one instance of this script may run at a time, because all instances use the same
         # folder.
         fcntl.flock(lock, fcntl.LOCK_EX)
-        build = bugs.Build(bugs.TOP, bugs.BUILD)
+        build = Build(bugs.TOP, bugs.BUILD)
         if noticed := failing_test(bugs.BUILD / "bin" / PROGRAM):
             bugs.say(f"mutants: the tests fail even without a defect: {noticed}")
             return 3
