@@ -40,7 +40,7 @@ MANUAL_PATH = re.compile(r"https?://\S+|\b(docs/[\w/-]+\.\w+)(?:#([\w-]+))?")
 # The programs in examples that the build does not need.
 TOOL = re.compile(r"\b(?:redis-server|redis-cli|curl|go(?= test))\b")
 NAMED_PAGES = [word for word in sys.argv[1:] if word.endswith(".md")]
-README_LINES_MAX = 140
+README_WORDS_MAX = 900
 SEPARATOR = "--- exit code "
 # The verbs of ./dev without their builds. `listening` waits for the nodes that were just started.
 PRELUDE = f"""
@@ -120,8 +120,8 @@ def test_the_index_lists_every_page():
 
 
 def test_the_readme_is_short():
-    count = len((TOP / "README.md").read_text("utf-8").splitlines())
-    assert count <= README_LINES_MAX, f"README.md has {count} lines; move some to the manual"
+    count = len((TOP / "README.md").read_text("utf-8").split())
+    assert count <= README_WORDS_MAX, f"README.md has {count} words; move some to the manual"
 
 
 def test_each_field_of_a_cluster_file_has_a_valid_example():

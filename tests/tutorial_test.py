@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Runs the `console tutorial` blocks of pages, and compares what they print.
 
-For tutorial.md, that is all except commits and real times. Runs of real programs depend on the
-computer too, so for your-server.md and the README it is the words without the numbers, and for
-etcd-watch.md the broken rule. That page takes a minute, and is run only if it is named.
+For the counter, that is all except commits and real times. Runs of real programs depend on the
+computer too, so for your-server.md and Redis it is the words without the numbers and the lanes, and
+for etcd-watch.md the broken rule. That page takes a minute, and is run only if it is named.
 
 With --rewrite, as in `./dev tutorial`, writes today's seed, output and picture into the pages.
 
@@ -31,9 +31,11 @@ LABEL = "console tutorial"
 TUTORIAL = TOP / "docs/start/tutorial.md"
 YOUR_SERVER = TOP / "docs/start/your-server.md"
 README = TOP / "README.md"
+SCENARIO = TOP / "docs/counter/scenarios.md"
+REDIS = TOP / "docs/bugs/redis-lost-value.md"
 ETCD = TOP / "docs/bugs/etcd-watch.md"
 BUILD = testing.BUILD
-SERVERS = {README: ["redis-server"], ETCD: ["etcd"]}
+SERVERS = {REDIS: ["redis-server"], ETCD: ["etcd"]}
 REWRITES = "--rewrite" in sys.argv
 WITH_BUG = BUILD / "tests/tallysim_tutorial"
 CLONE = f"""
@@ -49,6 +51,12 @@ unset "${{!GIT_@}}"
 export GIT_CEILING_DIRECTORIES=${{PWD%/*}}
 command -v git >/dev/null || git() {{ patch -s -p1 "${{@:2:$#-2}}" < "${{!#}}"; }}
 function ./dev() {{
+  if [[ ${{*: -2:1}} == --bug ]]; then
+    local program
+    program=$(python3 -B "$top/tools/dev/planted.py" build "${{!#}}" tallysim 2>/dev/null) || return
+    "$program" "${{1/sim/run}}" "${{@:2:$#-3}}"
+    return
+  fi
   if cmp -s $file "$top/$file"; then
     ln -sf "$build/bin/tallysim" build/release/bin/tallysim
   else
@@ -60,12 +68,15 @@ function ./dev() {{
 """
 COMMIT = re.compile(r"(?<=commit )(?:[0-9a-f]{7,}|unknown)(?:-dirty)?")
 PROGRESS = re.compile(r"^tallysim: \[\d+:\d+\].*\n", re.M)
+OF_COUNTER = re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|in [\d.]+ s:|[\d,]+ kB")
+LANES = r"^(n\d +[-x=~*p]+| +0 s .*| +(\^ )?violation at .*)\n"
 UNSTEADY = {
-    TUTORIAL: re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|"
-                         r"in [\d.]+ s:|[\d,]+ kB"),
-    YOUR_SERVER: re.compile(r"^(faults that|gaps:|note:|remark:).*\n|"
+    TUTORIAL: OF_COUNTER,
+    README: OF_COUNTER,
+    SCENARIO: OF_COUNTER,
+    YOUR_SERVER: re.compile(LANES + r"|^(faults that|gaps:|note:|remark:).*\n|"
                             r"digest \w+|[\d., ]", re.M),
-    README: re.compile(r"\d"),
+    REDIS: re.compile(LANES + r"|\d", re.M),
     ETCD: re.compile(r"^(?!\$ |FAIL|  rule:|next:).*\n|\d", re.M),
 }
 
@@ -120,7 +131,8 @@ def check_the_kept_scenario_catches_the_bug(directory):
 
 
 def test_the_pages_quote_their_cluster_files():
-    for page, name in (README, "redis/always.txtpb"), (ETCD, "etcd/watch.txtpb"):
+    for page, name in ((README, "redis/always.txtpb"), (REDIS, "redis/always.txtpb"),
+                       (ETCD, "etcd/watch.txtpb")):
         [quoted] = blocks(page.read_text("utf-8"), "txtpb")
         lines = (TOP / "examples/servers" / name).read_text("utf-8").splitlines()
         missing = [line for line in quoted.splitlines() if line not in lines]
@@ -143,7 +155,9 @@ def take_picture(report, picture):
 
 
 def check_page(page):
-    if page != TUTORIAL and not has_programs_of_the_pages():
+    if page == README and not testing.can_plant_bugs():
+        testing.skip("only ./dev's own build can get a planted bug")
+    if UNSTEADY[page] != OF_COUNTER and not has_programs_of_the_pages():
         testing.skip("the page shows Debian 12 on x86-64")
     testing.require(*SERVERS.get(page, []))
     with tempfile.TemporaryDirectory() as name:
@@ -154,11 +168,8 @@ def check_page(page):
             shown.splitlines(True), real.splitlines(True), page.name, "today", n=1))
         if page == TUTORIAL:
             check_the_kept_scenario_catches_the_bug(directory)
-        if REWRITES and page == README:
-            report = directory / "figure-8.html"
-            subprocess.run([BUILD / "bin/tallysim", "report", "--scenario", "figure-8",
-                            "--out", report], check=True)
-            take_picture(report, TOP / "docs/figure-8.png")
+        if REWRITES and page == SCENARIO:
+            take_picture(directory / "cut.html", TOP / "docs/scenario.png")
         if REWRITES and real != shown:
             if page == TUTORIAL:
                 take_picture(directory / "lost-entry.html", TOP / "docs/report.png")
@@ -173,7 +184,8 @@ def check_page(page):
 class Pages(unittest.TestCase):
     def test_they_show_todays_output(self):
         known = ", ".join(str(page.relative_to(TOP)) for page in UNSTEADY)
-        for page in [TOP / name for name in NAMED_PAGES] or [TUTORIAL, YOUR_SERVER, README]:
+        quick = [page for page in UNSTEADY if page != ETCD]
+        for page in [TOP / name for name in NAMED_PAGES] or quick:
             assert page in UNSTEADY, f"the pages are {known}"
             with self.subTest(page.name):
                 check_page(page)
