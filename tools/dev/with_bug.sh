@@ -8,7 +8,7 @@ planted() { python3 -B tools/dev/planted.py "$@"; }
 exec_with_bug() {  # NAME TARGET ARGUMENT...
   local program
   program=$(planted build "$1" "$2") || exit
-  cd "$caller_directory"
+  cd "$caller_directory" || exit
   TALLY_CALLED_AS="${TALLY_CALLED_AS:-$(printf '%q --bug %s' "$0" "$1")}" exec "$program" "${@:3}"
 }
 

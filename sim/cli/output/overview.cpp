@@ -64,7 +64,7 @@ std::string Overview::in_detail(bool is_whole) const {
 }
 
 std::string Overview::outcome() const {
-  const std::string text = service_text(spec_, result_, chronicle_);
+  std::string text = service_text(spec_, result_, chronicle_);
   std::vector<std::string> frozen;
   for (const sim::Chronicle::Lane& lane : chronicle_.lanes) {
     if (lane.spans.back().standing == sim::Standing::kFrozen) frozen.push_back(lane.name);
