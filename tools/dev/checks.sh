@@ -217,8 +217,9 @@ check_seeds() {
   build asan tallysim
   build/release/bin/tallysim sweep --seeds "$seeds" --shard 1/2 --for 100s --jobs "$jobs" \
     --out build/sweep
-  # This build also has the assertions of the standard library.
-  build/asan/bin/tallysim sweep --seeds "$seeds" --shard 2/2 --for 20s --jobs "$jobs" \
+  # This build also has the assertions of the standard library. It runs the first 50 seeds of the
+  # second half to their ends: one long run can take so much of a time limit that it seems stuck.
+  build/asan/bin/tallysim sweep --seeds "$seeds" --shard 10001/20000 --jobs "$jobs" \
     --out build/sweep
 }
 
