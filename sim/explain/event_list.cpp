@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 
+#include "core/check.h"
 #include "core/text.h"
 #include "sim/explain/story_text.h"
 
@@ -110,6 +111,7 @@ class EventList {
 
 std::string event_list_text(const std::vector<MainEvent>& events, const Chronicle& chronicle,
                             const EventListStyle& style) {
+  CHECK(std::ranges::is_sorted(events, {}, &MainEvent::moment));
   EventKinds kinds;
   for (size_t position = 0; position < events.size(); ++position)
     kinds[events[position].kind].push_back(position);

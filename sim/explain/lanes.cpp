@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/check.h"
 #include "core/text.h"
 #include "sim/explain/layout.h"
 
@@ -74,6 +75,7 @@ std::string axis_text(const Scale& scale) {
 // Returns the span that each column shows: the gravest that begins in it, or else the one that goes
 // on through it.
 std::vector<Chronicle::Span> columns_of(const Chronicle::Lane& lane, const Scale& scale) {
+  CHECK(!lane.spans.empty() && lane.spans.front().from == VirtualTime());
   std::vector<Chronicle::Span> columns;
   auto next = lane.spans.begin();
   const auto begins_in = [&](size_t column) {

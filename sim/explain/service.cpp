@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "core/check.h"
 #include "core/text.h"
 #include "sim/explain/layout.h"
 #include "sim/plan/plan.h"
@@ -94,6 +95,7 @@ Duration longest_time_without_service(const std::vector<Story::Request>& request
     longest_ns = std::max(longest_ns, unserved_ns);
     if (change == kIsServed) unserved_ns = 0;
     waiting_count += change == kBegins ? 1 : -1;
+    CHECK(waiting_count >= 0, "a request ends before it begins");
   }
   return Duration(longest_ns);
 }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "sim/raft/message_narrator.h"
 
 namespace tally::sim {
@@ -98,6 +99,7 @@ void RaftChronicler::end_leadership(const RaftHost& host, const NodeStatus& stat
          open.front().index <= status.commit_index)
     open.pop_front();
   if (open.empty()) return;
+  CHECK(open.front().index <= open.back().index && open.back().index <= leadership.seen_index);
   tails_[leadership.term] = chronicle_.tails.size();
   chronicle_.tails.push_back({open.front().moment, host.number(), open.front().index,
                               open.back().index, open.front().text,

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/check.h"
+
 namespace tally::sim {
 namespace {
 
@@ -44,6 +46,7 @@ void Chronicle::record_standing(VirtualTime at, const Host& host, const SimNetwo
   if (host.state() == Host::State::kFrozen) standing = Standing::kFrozen;
   if (standing != Standing::kLeader && standing != Standing::kCutOffLeader) term = {};
   std::vector<Span>& spans = lanes[host.number()].spans;
+  CHECK(at >= spans.back().from, "a lane goes back in time");
   if (spans.back().standing == standing && spans.back().term == term) return;
   // A node that starts at once was never down. But a later restart counts, however quick it is.
   if (at == VirtualTime()) spans.pop_back();
