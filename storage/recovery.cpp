@@ -37,16 +37,23 @@ std::string describe(const EntryMark& mark) {
   return fmt::format("index {} term {}", mark.index.value(), mark.term.value());
 }
 
+// The damage that a second recovery may pass over. Its caller checks that nothing is lacking then.
+struct Leniency {
+  uint64_t first_segment = 1;  // the earlier ones are ignored
+  // If the snapshot ends here, and not at 0, the replay goes on behind invalid batches.
+  LogIndex covered = {};
+  bool skips_spare = false;
+};
+
 class LogRecovery {
  public:
-  // Ignores the segments before `first_segment`.
   LogRecovery(Disk& disk, const Identity& expected, uint64_t segment_bytes, uint64_t known_batch,
-              uint64_t first_segment = 1)
+              const Leniency& leniency = {})
       : disk_(disk),
         expected_(expected),
         segment_bytes_(segment_bytes),
         known_batch_(known_batch),
-        first_segment_(first_segment) {}
+        leniency_(leniency) {}
 
   Recovered run(LogTail& tail);
   // Calls `visit` for each stretch of valid batches that follow each other. Behind damage, the
@@ -67,6 +74,7 @@ class LogRecovery {
     bool is_truncated = false;
     // True if the place of the header is neither blank nor a valid header.
     bool has_garbled_header = false;
+    bool has_first_batch_header = false;
     // True if its first batch says that a repair goes on (see Wal::encode_batch()).
     bool continues_repair = false;
     // True if scan_sync_claims() has found a valid marker in the file.
@@ -115,6 +123,8 @@ class LogRecovery {
 
   void read_file_start(const SegmentFile& file, uint64_t length);
   void find_first_log_file();
+  void skip_damaged_spare();
+  bool skip_invalid_batches(uint64_t limit);
   bool check_readable();
   bool check_reaches_known_batch();
   void set_damage_message();
@@ -139,7 +149,7 @@ class LogRecovery {
   const Identity& expected_;
   const uint64_t segment_bytes_;
   const uint64_t known_batch_;
-  const uint64_t first_segment_;
+  const Leniency leniency_;
 
   Recovered result_;
   Damage damage_;
@@ -400,7 +410,7 @@ bool LogRecovery::mark_refused(std::string reason) {
 bool LogRecovery::read_headers() {
   for (const std::string& name : disk_.list()) {
     const std::optional<uint64_t> number = segment_number(name);
-    if (!number || *number < first_segment_) continue;
+    if (!number || *number < leniency_.first_segment) continue;
     SegmentFile file;
     file.number = *number;
     file.name = name;
@@ -415,6 +425,7 @@ bool LogRecovery::read_headers() {
     read_header(file);
     if (result_.outcome == Recovered::Outcome::kRefused) return false;
   }
+  if (leniency_.skips_spare) skip_damaged_spare();
   find_first_log_file();
   for (size_t i = first_log_file_; i < files_.size(); ++i) {
     const SegmentFile& file = files_[i];
@@ -422,6 +433,21 @@ bool LogRecovery::read_headers() {
     return mark_damaged(file.name, file.is_truncated ? file.size : 0, file.damage);
   }
   return true;
+}
+
+// Forgets the last file if it is damaged, and has no trace of a batch. If it was more than a spare,
+// the log will not reach the bookmark. Otherwise, the next spare replaces it.
+void LogRecovery::skip_damaged_spare() {
+  if (files_.size() < 2 || files_.back().has_valid_header) return;
+  const SegmentFile& file = files_.back();
+  if (file.number != files_[files_.size() - 2].number + 1) return;
+  read_file_start(file, file.size);
+  for (LogPosition at{file.number, 0}; at.offset < content_.size(); at.offset += kRecordAlignment) {
+    if (RecordView record; read_own_record(at, record)) return;
+  }
+  const auto is_in_file = [&](const LogPosition& place) { return place.segment == file.number; };
+  const bool is_unreadable = std::erase_if(unreadable_, is_in_file) > 0;
+  if (is_unreadable || file.has_garbled_header || file.is_truncated) files_.pop_back();
 }
 
 void LogRecovery::read_header(SegmentFile& file) {
@@ -456,9 +482,11 @@ void LogRecovery::read_header(SegmentFile& file) {
     file.has_garbled_header = false;
     const std::string_view rest = std::string_view(content_).substr(consumed);
     BatchHeader first;
+    file.has_first_batch_header = read_record(rest, record, consumed) == RecordStatus::kOk &&
+                                  to_batch_header(record, first) &&
+                                  first.position == LogPosition{file.number, kSegmentRecordBytes};
     file.continues_repair = file.header.previous_end != LogPosition{} &&
-                            read_record(rest, record, consumed) == RecordStatus::kOk &&
-                            to_batch_header(record, first) && first.synced_up_to == LogPosition{};
+                            file.has_first_batch_header && first.synced_up_to == LogPosition{};
     check_identity(file);
   }
 }
@@ -602,6 +630,10 @@ bool LogRecovery::replay_segment(size_t position) {
   }
   while (end_.offset < limit) {
     const BatchStatus batch = parse_batch(end_, limit);
+    // Without an earlier segment, only the first batch's header says whether a repair goes on.
+    const bool may_hide_repair =
+        position == 0 && header.previous_end != LogPosition{} && !file.has_first_batch_header;
+    if (batch != BatchStatus::kValid && !may_hide_repair && skip_invalid_batches(limit)) continue;
     if (batch == BatchStatus::kInconsistent) {
       return mark_damaged(file.name, end_.offset, batch_error_);
     }
@@ -614,6 +646,28 @@ bool LogRecovery::replay_segment(size_t position) {
     end_.offset += batch_bytes_;
   }
   return true;
+}
+
+// Moves end_ to the next batch header before `limit`, and returns false if there is none. All
+// entries so far are dropped. The log then has a base of unknown term at the snapshot's end, which
+// counts as a gap unless a later batch begins with a covered entry, or with a reset.
+bool LogRecovery::skip_invalid_batches(uint64_t limit) {
+  if (leniency_.covered == LogIndex(0)) return false;
+  for (LogPosition at = end_; (at.offset += kRecordAlignment) < limit;) {
+    RecordView record;
+    BatchHeader header;
+    if (!read_own_record(at, record) || !to_batch_header(record, header)) continue;
+    std::erase_if(unreadable_, [&](const LogPosition& place) {
+      return place.segment == at.segment && place.offset + kLogSectorBytes > end_.offset &&
+             place.offset < at.offset;
+    });
+    end_ = at;
+    result_.hard_state = header.hard_state;
+    result_.base = last_entry_ = {leniency_.covered, Term(0), LogTime(0)};
+    result_.entries.clear();
+    return true;
+  }
+  return false;
 }
 
 LogRecovery::BatchStatus LogRecovery::parse_batch(LogPosition at, uint64_t limit) {
@@ -970,21 +1024,21 @@ void skip_covered_damage(Disk& disk, const Identity& expected, uint64_t segment_
   const LogIndex covered = result.snapshot ? result.snapshot->last.index : LogIndex(0);
   const std::vector<uint64_t>& segments = tail.obsolete;
   uint64_t damaged_segment = tail.damaged_segment;
-  for (size_t first = 1; first < segments.size(); ++first) {
-    if (segments[first] < damaged_segment) continue;
+  // Returns true if the log lacks nothing without the segments before `segments[first]`, and
+  // without what `leniency` passes over.
+  const auto try_from = [&](size_t first, const Leniency& leniency) {
     LogTail rest_tail;
     Recovered rest =
-        LogRecovery(disk, expected, segment_bytes, known_batch, segments[first]).run(rest_tail);
+        LogRecovery(disk, expected, segment_bytes, known_batch, leniency).run(rest_tail);
     damaged_segment = rest_tail.damaged_segment;
-    if (rest_tail.needs_new_log) continue;
     // A log that was lost as a whole begins again with segment 1. So the later segments are not
     // always the newer ones.
     const bool is_newest = rest_tail.end_batch > 0 && rest_tail.last_batch >= tail.last_batch;
-    if (!is_newest || has_gap_between(covered, rest)) return;
-    rest.message =
-        fmt::format("ignored the segments before {}, which the log no longer needs: {}{}{}",
-                    segment_name(segments[first]), result.message, rest.message.empty() ? "" : "; ",
-                    rest.message);
+    if (rest_tail.needs_new_log || !is_newest || has_gap_between(covered, rest)) return false;
+    const std::string ignored =
+        first == 0 ? "damaged bytes" : "the segments before " + segment_name(segments[first]);
+    rest.message = fmt::format("ignored {}, which the log no longer needs: {}{}{}", ignored,
+                               result.message, rest.message.empty() ? "" : "; ", rest.message);
     rest_tail.has_harmless_damage = true;
     rest.snapshot = result.snapshot;
     rest.pieces = std::move(result.pieces);
@@ -992,8 +1046,13 @@ void skip_covered_damage(Disk& disk, const Identity& expected, uint64_t segment_
                               segments.begin() + static_cast<std::ptrdiff_t>(first));
     result = std::move(rest);
     tail = std::move(rest_tail);
-    return;
+    return true;
+  };
+  for (size_t first = 1; first < segments.size() && damaged_segment != 0; ++first) {
+    if (segments[first] >= damaged_segment && try_from(first, {segments[first]})) return;
   }
+  // Only a bookmark proves that the last file was a spare.
+  try_from(0, {.covered = covered, .skips_spare = find_bookmark(disk) != 0});
 }
 
 // The snapshot must cover `index` itself, because recovery cannot know the term of the entry

@@ -99,10 +99,10 @@ uint64_t find_bookmark(Disk& disk);
 Recovered recover_log(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                       uint64_t known_batch, LogTail& tail);
 
-// Recovers a damaged log again, without the segments up to the damage. If the rest is undamaged and
-// continues the snapshot in `result`, or begins with entry 1, it replaces `result` and `tail`.
-// Compaction could have left the same files, so the node has lost nothing. The other arguments are
-// those of recover_log().
+// Recovers a damaged log again, without the segments or batches up to the damage, and without a
+// damaged spare. If the rest is undamaged and continues the snapshot in `result`, or begins with
+// entry 1, the node has lost nothing, and the rest replaces `result` and `tail`. The other
+// arguments are those of recover_log().
 void skip_covered_damage(Disk& disk, const Identity& expected, uint64_t segment_bytes,
                          uint64_t known_batch, LogTail& tail, Recovered& result);
 

@@ -92,7 +92,9 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   identity_ = expected;
   if (needs_new_log_) unlogged_vote_.reset();
   hard_state_ = unlogged_vote_ ? logged : result.hard_state;
-  last_batch_ = tail.last_batch;
+  // Damage can hide the numbers of a segment's batches. If a new log used them again, an older copy
+  // of the directory would seem to be up to date.
+  last_batch_ = tail.last_batch + (needs_new_log_ ? file_bytes_ / kBatchRecordBytes : 0);
   // The number of a torn batch is not used again, but the log does not reach it.
   durable_batch_ = needs_new_log_ ? tail.last_batch : tail.end_batch;
   last_entry_ = needs_new_log_ ? result.base : tail.last;

@@ -6,7 +6,31 @@
 #include <functional>
 #include <utility>
 
+#include "storage/recovery.h"
+
 namespace tally::sim {
+namespace {
+
+// Returns the bytes of a segment that hold only batches, and that a later batch makes needless,
+// because it begins with an entry that the snapshot covers. The first batch's header and the record
+// that ends a repair are always needed, because they say whether a repair goes on.
+std::pair<size_t, size_t> covered_bytes(std::string_view segment, LogIndex covered) {
+  size_t begin = kSegmentRecordBytes + kBatchRecordBytes;
+  size_t end = begin;
+  size_t batch_begin = 0;  // 0 after the first entry of a batch
+  for_each_record(segment, [&](size_t offset, const RecordView& record) {
+    if (record.type == RecordType::kBatch) batch_begin = offset;
+    if (is_repair_complete_record(record)) begin = offset + kRepairCompleteRecordBytes;
+    Entry entry;
+    if (!to_entry(record, entry)) return true;
+    if (entry.index <= covered) end = std::max(end, batch_begin);
+    batch_begin = 0;
+    return true;
+  });
+  return {begin, end};
+}
+
+}  // namespace
 
 uint64_t Survivors::operator()(DiskAspect aspect, uint64_t sector) const {
   if (aspect == DiskAspect::kCrashNames) return UINT64_MAX / kAllNames * names;
@@ -71,13 +95,25 @@ void EveryLoss::judge_losses(SimDisk::Files files) {
   if (!is_new_case(files)) return;
   judge_recovery(files, Loss::kNone, "", /*has_everything=*/!promises_.has_loss);
   if (promises_.has_loss) return;
+  const Recovered whole = recover(files, promises_.batch);
+  const bool has_bookmark = find_bookmark(copy_.disk) != 0;
+  const bool is_calm = whole.outcome == Recovered::Outcome::kIntact && whole.torn_bytes == 0;
+  const LogIndex covered = is_calm && whole.snapshot ? whole.snapshot->last.index : LogIndex(0);
   for (auto& file : files) {
     const auto [name, bytes] = file;
     if (name.ends_with(".new")) continue;
-    const bool is_needless = is_whole_without(files, name);
-    const auto judge_with = [&, whole = bytes](std::string left, Loss loss) {
+    const bool is_spare =
+        segment_number(name) && has_bookmark && bytes.find_first_not_of('\0') == std::string::npos;
+    const bool is_needless = is_spare || is_whole_without(files, name);
+    const std::pair<size_t, size_t> needless = covered_bytes(bytes, covered);
+    const auto judge_with = [&, before = bytes](std::string left, Loss loss) {
+      if (left == before) return;
+      const auto [begin, end] = needless;
+      const bool is_covered = begin < end && left.size() == before.size() &&
+                              left.substr(0, begin) == before.substr(0, begin) &&
+                              left.substr(end) == before.substr(end);
       file.second = std::move(left);
-      if (file.second != whole) judge_recovery(files, loss, file.first, is_needless);
+      judge_recovery(files, loss, file.first, is_needless || is_covered);
     };
     judge_with(std::string(bytes.size(), '\0'), Loss::kZeros);
     for (size_t at = 0; at < bytes.size(); at += kSectorBytes) {

@@ -3,8 +3,8 @@
 //
 // It has two rules:
 // - A node that calls itself whole has all that it has acknowledged, with its term and vote.
-// - A node that has everything calls itself whole: without a loss, with a loss in a file that it
-//   can do without, and beside files that it has removed earlier.
+// - A node that has everything calls itself whole: without a loss, with a loss in a file or in
+//   batches that it can do without, and beside files that it has removed earlier.
 #pragma once
 
 #include <cstdint>

@@ -284,6 +284,42 @@ TEST_F(LogEnd, AForcedRecoveryIgnoresCoveredDamageWithinASegment) {
   EXPECT_TRUE(undamaged_entries(world_.disk, kIdentity, covered).empty());
 }
 
+TEST_F(LogEnd, DamageToCoveredEntriesCostsNothingIfALaterBatchContinuesTheSnapshot) {
+  const uint64_t batch_bytes = wal_->end().offset - last_begin_;
+  const uint64_t entry_28_at = last_begin_ - 2 * batch_bytes;
+  take_snapshot({LogIndex(28), kVote.term, LogTime(28)});
+  fill(kBlockBytes, kLogSectorBytes, 'g');
+  world_.flip(segment_name(1), entry_28_at - batch_bytes + 100, 1);
+  for (const uint64_t last : {30u, 31u}) {
+    const Recovered recovered = start();
+    ASSERT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
+    EXPECT_EQ(recovered.hard_state, kVote);
+    EXPECT_EQ(recovered.base.index + recovered.entries.size(), LogIndex(last));
+    EXPECT_NE(wal_->damage().find("ignored damaged bytes"), std::string::npos) << wal_->damage();
+    append();
+  }
+  // Without entry 28, nothing shows that the later entries continue this snapshot.
+  world_.flip(segment_name(1), entry_28_at + 100, 1);
+  expect_damage();
+}
+
+TEST_F(LogEnd, ADamagedSpareIsReplacedIfTheBookmarkProvesThatItWasUnused) {
+  while (!world_.disk.size(segment_name(2))) append();
+  world_.poke(segment_name(2), 0, "garbage");
+  const sim::SimDisk::Files damaged = world_.disk.copy();
+  ASSERT_EQ(start().outcome, Outcome::kIntact);
+  EXPECT_NE(wal_->damage().find(segment_name(2)), std::string::npos) << wal_->damage();
+  while (wal_->end().segment < 2) append();
+  const Recovered recovered = start();
+  EXPECT_EQ(recovered.entries.size(), count_) << recovered.message;
+  EXPECT_EQ(wal_->damage(), "");
+  world_.poke(segment_name(2), 0, std::string(kSegmentBytes, 'g'));
+  EXPECT_EQ(start().outcome, Outcome::kDamaged) << "the segment was in use";
+  world_.disk.restore(damaged);
+  world_.disk.lose_file(bookmark_name(find_bookmark(world_.disk)));
+  EXPECT_EQ(start().outcome, Outcome::kDamaged);
+}
+
 TEST_F(LogEnd, LeftoversOfALostLogDoNotReplaceTheNewLog) {
   while (wal_->end().segment < 3) append();
   const sim::SimDisk::Files old_files = world_.disk.copy();

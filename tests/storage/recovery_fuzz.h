@@ -208,6 +208,7 @@ class RecoveryFuzz final : private StorageClient {
     if (recovered.outcome == Recovered::Outcome::kRefused) return;
     // After recovery, the node must be able to write. If it then restarts, recovery must find the
     // same data again.
+    const bool has_found_damage = !wal_->damage().empty();
     const HardState hard_state{recovered.hard_state.term + 1000, NodeId(2)};
     CHECK(write({hard_state, {}}));
     const Recovered again = start();
@@ -216,7 +217,11 @@ class RecoveryFuzz final : private StorageClient {
     const bool still_damaged = again.outcome == Recovered::Outcome::kDamaged;
     CHECK(still_damaged == damaged && again.hard_state == hard_state,
           "recovered once: {}; and again: {}", recovered.message, again.message);
-    CHECK(again.entries.size() == recovered.entries.size());
+    CHECK(again.base.index + again.entries.size() ==
+          recovered.base.index + recovered.entries.size());
+    // Behind harmless damage, recovery may keep more or fewer of the entries that a snapshot
+    // covers.
+    CHECK(again.base == recovered.base || (again.snapshot && !damaged && has_found_damage));
   }
 
   sim::DiskWorld world_{1};
