@@ -35,6 +35,9 @@ SHORT_TIMEOUTS = ("--election-timeout-ms", "300", "--heartbeat-ms", "50")
 # can take longer than a short election timeout, and their leader steps down.
 SMALL_FILES = ("--segment-bytes", "4194304")
 FAST = (*SHORT_TIMEOUTS, *SMALL_FILES)
+# No node has privileges, even if root runs the tests for their networks and disks. Without its
+# capabilities, root has to obey the permissions of files and all limits, like any other user.
+UNPRIVILEGED = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if os.geteuid() == 0 else ()
 
 
 def expect(condition, message):
@@ -209,7 +212,7 @@ class Cluster:
         # networks cannot reach each other that way. So pass --insecure to allow other addresses.
         insecure = ["--insecure"] if self.wires else []
         tls = ["--tls", str(self.tls / f"node{node}")] if self.tls else []
-        return [*entry, *self.entry, str(self.binaries / "tallyd"), *insecure, *tls,
+        return [*entry, *self.entry, *UNPRIVILEGED, str(self.binaries / "tallyd"), *insecure, *tls,
                 "--id", str(node), "--data", str(self.data(node)), "--peers", self.peers(node),
                 *([] if "--join" in more else ["--bootstrap"]),
                 "--metrics-listen", f"{self.host(node)}:{self.metrics_ports[node]}", *redis,

@@ -17,8 +17,6 @@ from cluster import FAST, SHORT_TIMEOUTS, Cluster, expect, expect_within, wait_f
 import testing
 
 BIN = testing.BIN
-# Without its capabilities, root has to obey the permissions of files too.
-UNPRIVILEGED = ("setpriv", "--bounding-set=-all", "--inh-caps=-all") if os.geteuid() == 0 else ()
 
 
 def on_an_odd_system(test):
@@ -248,7 +246,7 @@ def test_a_service_manager_hears_when_the_node_is_ready_and_when_it_stops():
 
 def test_a_node_touches_only_its_own_files():
     for groups in (), ("--groups", "counter,other"):
-        cluster = Cluster(BIN, nodes=1, flags=(*FAST, *groups), entry=UNPRIVILEGED)
+        cluster = Cluster(BIN, nodes=1, flags=(*FAST, *groups))
         data = cluster.data(1)
         data.mkdir()
         (data / "lost+found").mkdir(mode=0)
