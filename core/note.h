@@ -28,6 +28,8 @@
   X(pre_vote_refused_stale_term,                                                                   \
     "pre-vote for n{p} refused: it asks for term {a}, but this node is already in term {b}")       \
   X(pre_vote_refused_voting, "pre-vote for n{p} refused: a vote in term {a} is being written")     \
+  X(pre_vote_refused_doubted, "pre-vote for n{p} refused: it has answered no forwarded writes")    \
+  X(leader_doubted, "n{p} leads, but answers no forwarded writes: asks for pre-votes")             \
   X(became_candidate, "has pre-votes from a quorum: campaigns in term {a}")                        \
   X(vote_granted, "vote for n{p} granted in term {a}")                                             \
   X(vote_granted_again, "vote for n{p} in term {a} repeated")                                      \
@@ -46,6 +48,7 @@
   X(candidate_yields, "stops campaigning: n{p} is the leader of term {a}")                         \
   X(stepped_down_higher_term, "no longer leader: n{p} is in the higher term {a}")                  \
   X(stepped_down_no_quorum, "no longer leader of term {a}: no quorum answered in time")            \
+  X(stepped_down_no_commit, "no longer leader of term {a}: its entries do not reach a quorum")     \
   X(stepped_down_slow_disk, "no longer leader of term {a}: its disk has not synced in time")       \
   X(stepped_down_full_disk, "no longer leader of term {a}: its disk is full")                      \
   X(stepped_down_removed, "no longer leader of term {a}: this node is not a voter any more")       \

@@ -70,6 +70,8 @@ void Requests::refuse_queued(Time until, Reason reason) {
   if (reason == Reason::kBusy) {
     error = awaits_first_commit(*node_.raft)
                 ? "the new leader is still waiting for its first commit"
+            : node_.raft->is_commit_overdue()
+                ? "the leader has committed nothing for an election timeout"
                 : fmt::format(
                       "the group gets more writes than it can commit; its last commit took {} ms",
                       window_.commit_time() / std::chrono::milliseconds(1));
@@ -93,12 +95,13 @@ Requests::Load Requests::load() const {
   const Duration waited = queue_.empty() ? Duration(0) : node_.now - queue_.oldest_arrived_at();
   const bool holds_back = waited >= node_.config.raft.heartbeat_interval ||
                           shed_at_ > node_.now - node_.config.request_timeout;
-  // Before the first commit of a term, writes wait whatever their number.
+  // While nothing is committed, writes wait whatever their number.
+  const bool commits = !awaits_first_commit(*node_.raft) && !node_.raft->is_commit_overdue();
   return {.commit_time = window_.commit_time(),
           .queue_time = waited,
           .queued_count = queue_.size(),
           .shed_count = shed_count_,
-          .is_overloaded = holds_back && !awaits_first_commit(*node_.raft)};
+          .is_overloaded = holds_back && commits};
 }
 
 }  // namespace tally

@@ -99,7 +99,7 @@ bool Raft::has_other_live_leader(NodeId candidate) const {
   // A leader can assume that it still leads: it would have stepped down if it had lost contact with
   // a quorum.
   if (is_leader()) return true;
-  return leader_ != kNoNode && leader_ != candidate &&
+  return leader_ != kNoNode && leader_ != candidate && !doubts(leader_) &&
          now_ - leader_heard_at_ < config_.election_timeout_min;
 }
 
@@ -117,6 +117,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         request.term.value(), term().value());
   }
   if (is_repairing()) return abstain(from, request);
+  if (pre_vote && doubts(from)) return refuse(NoteKind::pre_vote_refused_doubted, 0, 0);
   if (!request.transfer && has_other_live_leader(from)) {
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
@@ -132,7 +133,9 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
     become_follower(request.term, kNoNode);
   }
-  if (!is_up_to_date(request)) {
+  // While a doubted leader keeps appending, every request is out of date when it arrives. So the
+  // pre-vote only says that this leader should go, and the logs decide the vote.
+  if (!is_up_to_date(request) && !(pre_vote && doubts(leader_))) {
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_log_behind : NoteKind::vote_refused_log_behind,
         request.last_log_index.value(), log_.last_index().value());
@@ -239,9 +242,8 @@ void Raft::on_peer_gone(NodeId node) {
   // A node refuses to vote if it has heard from its leader recently. Pretend that the last contact
   // was an election timeout ago, so that this node can vote at once.
   leader_heard_at_ = std::min(leader_heard_at_, now_ - config_.election_timeout_min);
-  // The code below shortens the election timeout. Skip it if this node's disk is full, so that a
-  // node with free disk space can win first.
-  if (disk_full_) return;
+  // The code below shortens the election timeout.
+  if (lets_others_go_first()) return;
   // The followers start their elections one after the other, in the order of their ids. Otherwise,
   // they would all start at about the same time and split the votes.
   int64_t earlier_count = 0;
@@ -261,7 +263,7 @@ void Raft::become_leader() {
   leadership_.emplace();
   leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());
-  leadership_->heartbeat_due_at = now_;
+  leadership_->heartbeat_due_at = leadership_->commit_awaited_since = now_;
   leadership_->answers =
       Patience(config_.election_timeout_min, std::min(now_ - voted_at_, election_patience()));
   leadership_->measured_contact_at = now_;

@@ -74,12 +74,15 @@ void Raft::check_invariants() const {
   CHECK(leadership_.has_value() == (role_ == Role::kLeader));
   CHECK((leader_ == config_.id) == (role_ == Role::kLeader));
   CHECK(role_ == Role::kFollower || !is_repairing());
-  CHECK(role_ == Role::kCandidate || asks_for_pre_votes() == (role_ == Role::kPreCandidate));
+  CHECK(role_ == Role::kCandidate || asks_for_pre_votes() == (role_ == Role::kPreCandidate) ||
+        (role_ == Role::kFollower && doubted_ != kNoNode));
   if (role_ == Role::kCandidate || role_ == Role::kLeader)
     CHECK(hard_state_.voted_for == config_.id);
   if (!leadership_) return;
   // A candidate counts its own vote only when that is durable.
   CHECK(durable_hard_state_ == hard_state_);
+  CHECK(leadership_->commit_awaited_since <= now_);
+  CHECK(commit_index_ < log_.last_index() || !is_commit_overdue());
   check_leadership(*leadership_, log_, hard_state_.term, config_.id);
 }
 

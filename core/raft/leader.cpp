@@ -266,7 +266,7 @@ void Raft::update_followers(Time loss_known_at) {
     progress.next_index = log_.last_index() + 1;
     // A new follower has had no chance to answer yet. Pretend that it has just answered, so that
     // the leader does not think at once that it is down.
-    progress.contact_at = progress.heard_at = now_;
+    progress.contact_at = progress.heard_at = progress.fed_at = now_;
     // This follower may have replaced a lost node with the same id. A late answer from the lost
     // node must not count for the new one. So ignore answers to messages that we sent before this
     // follower joined.
@@ -417,6 +417,11 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
     progress->priority = reply.priority;
     progress->feature_level = reply.feature_level;
   }
+  // The answer to a heartbeat names one index twice, unless entries wait for the follower's disk.
+  const bool is_fed = reply.match_index != reply.prev_log_index ||
+                      reply.match_index > progress->match_index ||
+                      reply.match_index == log_.last_index();
+  if (reply.success && is_fed) progress->fed_at = now_;
   if (is_from_before_loss(*progress, reply)) return;
   const bool is_repaired = progress->repair != 0 && reply.repair == 0;
   if (reply.repair != progress->repair) on_repair_changed(*progress, reply);
@@ -591,6 +596,7 @@ void Raft::pause_for_full_disk(Progress& progress) {
 void Raft::on_snapshot_reply(NodeId from, const SnapshotReply& reply) {
   Progress* progress = record_reply(from, reply.term, reply.round, reply.sent_at);
   if (progress == nullptr) return;
+  progress->fed_at = now_;
   confirm_reads();
   if (progress->state != Progress::State::kSnapshot || reply.id != progress->snapshot_id) return;
   // Ignore a second answer to the same piece of the snapshot. Otherwise, each of the two answers
@@ -725,9 +731,11 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
   const bool sent_recently =
       !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
   // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
-  // follower refuses the heartbeat if that entry is missing.
-  const LogIndex heartbeat_prev_index =
-      sent_recently ? progress.match_index : progress.next_index - 1;
+  // follower refuses the heartbeat if that entry is missing. A leader that cannot commit must learn
+  // whether its entries arrive, even while it sends more.
+  const LogIndex heartbeat_prev_index = !sent_recently        ? progress.next_index - 1
+                                        : is_commit_overdue() ? progress.inflight.front()
+                                                              : progress.match_index;
   // The heartbeat has no entries, so the follower can answer without waiting for its disk.
   send_append(progress, std::max(heartbeat_prev_index, log_.base_index()), /*with_entries=*/false);
 }
@@ -837,6 +845,7 @@ void Raft::maybe_commit() {
     return;
   }
   advance_commit(quorum_index);
+  leadership_->commit_awaited_since = now_;
   choose_deferred_followers();
 }
 
@@ -880,6 +889,7 @@ std::vector<Raft::Follower> Raft::followers() const {
     std::string_view state = "probe";
     if (progress.state == Progress::State::kPipeline) state = "pipeline";
     if (progress.state == Progress::State::kSnapshot) state = "snapshot";
+    if (is_starved(progress) && !is_silent(progress) && !progress.full) state = "stalled";
     if (progress.repair != 0) state = "repair";
     const bool gets_snapshot = progress.state == Progress::State::kSnapshot;
     result.push_back({.id = progress.id,

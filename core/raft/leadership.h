@@ -46,6 +46,9 @@ struct Leadership {
     // When match_index last increased. If the follower rejects a message that we sent before this
     // time, the rejection may just be outdated, and does not prove data loss.
     Time match_advanced_at;
+    // When an answer last showed that the follower has all entries, or that entries arrive there,
+    // even if its disk has not synced them yet.
+    Time fed_at;
     // The time at which normal replication (kPipeline) began for this follower. It lets the leader
     // ignore late rejections of messages that were sent before then.
     Time pipeline_since;
@@ -151,6 +154,8 @@ struct Leadership {
   // Without meaning once that entry is durable on the leader.
   LogIndex outrun_index;
   Time outrun_at;
+  // When this leader last committed an entry, or had none to commit.
+  Time commit_awaited_since;
   // When the next heartbeat must be sent to all followers.
   Time heartbeat_due_at;
   // The index of the no-op entry that this leader appended at the beginning of its term. Until this

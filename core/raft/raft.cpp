@@ -17,10 +17,6 @@ constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 // A node that has missed many elections may catch up by raising its term by at most this much in
 // one jump.
 constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
-// Each node has a priority, and a leader hands leadership over to a node with a higher one. So a
-// leader that steps down because of a slow disk could get leadership straight back. To prevent
-// this, it lowers its priority to 0 for this many election timeouts.
-constexpr int kZeroPriorityTimeouts = 60;
 // By how many timeouts a leader's disk may lag behind the commits. Followers can commit without
 // that disk, so without a limit, its backlog could grow forever.
 constexpr int kOutrunTimeouts = 5;
@@ -154,6 +150,8 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_transfer(*transfer);
     } else if (auto* gone = std::get_if<PeerGone>(&input)) {
       on_peer_gone(gone->node);
+    } else if (const auto* doubt = std::get_if<DoubtLeader>(&input)) {
+      on_doubt(*doubt);
     } else if (std::holds_alternative<PartlySynced>(input)) {
       on_disk_progress();
     }
@@ -293,15 +291,15 @@ void Raft::handle_timeouts() {
     leadership_->outrun_index = commit_index_;
     leadership_->outrun_at = now_;
   }
+  if (commit_index_ == log_.last_index()) leadership_->commit_awaited_since = now_;
   check_quorum_contact();
   if (is_leader() && now_ >= disk_deadline()) {
     // The leader's disk has been busy with one write for too long. A leader that cannot write is
     // useless to its clients. It must step down by itself, because its heartbeats keep the other
     // nodes from electing a new leader.
-    note(NoteKind::stepped_down_slow_disk, kNoNode, term().value());
-    become_follower(term(), kNoNode);
-    zero_priority_until_ = now_ + kZeroPriorityTimeouts * config_.election_timeout_min;
+    give_way(NoteKind::stepped_down_slow_disk);
   }
+  if (is_leader() && holds_up_others()) give_way(NoteKind::stepped_down_no_commit);
   if (is_leader() && leadership_->no_commit_before != Time::min() &&
       now_ >= leadership_->no_commit_before) {
     leadership_->no_commit_before = Time::min();
@@ -471,8 +469,7 @@ void Raft::reset_election_deadline(Duration least) {
       draw(config_.seed, config_.id.value(), hard_state_.term.value(), ++election_attempt_);
   const uint64_t jitter_ns = scale(bits, static_cast<uint64_t>(timeout_min.count()));
   election_deadline_ = now_ + timeout_min + Duration(static_cast<int64_t>(jitter_ns));
-  // A node with a full disk waits longer, so that nodes with room on their disks are elected first.
-  if (disk_full_) election_deadline_ += 2 * config_.election_timeout_min;
+  if (lets_others_go_first()) election_deadline_ += 2 * config_.election_timeout_min;
 }
 
 void Raft::send(NodeId to, Message&& message) {

@@ -8,6 +8,7 @@
 // - elections with pre-vote (§9.6), check-quorum (§6.2), and voters that ignore candidates while
 //   they hear from a leader (§4.2.3);
 // - leadership transfer (§3.10);
+// - the replacement of a leader whose heartbeats arrive, but which cannot serve (giving_way.cpp);
 // - log replication with probing and pipelining (§3.5, §10.2.1);
 // - a leader that writes to its disk while it sends the entries to its followers (§10.2.1);
 // - the rule that a leader commits only by counting entries of its own term (§3.6.2);
@@ -68,10 +69,10 @@ struct RaftConfig {
   // replaces a lost node may have the same node id, but it has a new directory. This id tells the
   // two nodes apart.
   uint64_t directory_id = 0;
-  // Each election timeout is a random time from election_timeout_min to twice that. A node with a
-  // full disk waits 2 * election_timeout_min longer, so that nodes with free disk space are elected
-  // first. On slow disks and links, the waits for votes, answers and syncs grow beyond this time
-  // (see wait_for_winner() and Patience).
+  // Each election timeout is a random time from election_timeout_min to twice that. A node that has
+  // a full disk, or has lately given way as the leader, waits 2 * election_timeout_min longer, so
+  // that others are elected first. On slow disks and links, the waits for votes, answers and syncs
+  // grow beyond this time (see wait_for_winner() and Patience).
   Duration election_timeout_min = std::chrono::milliseconds(1000);
   Duration heartbeat_interval = std::chrono::milliseconds(100);
   // If true, the leader sends heartbeats whenever the clock reaches a multiple of
@@ -203,11 +204,18 @@ struct PeerGone {
 struct ChangeMembers {
   std::vector<Member> members;
 };
+// Reports that `leader` answers none of the writes that this node forwards. This node keeps
+// following it, but until the time `until`, it helps to replace it. That succeeds only if a quorum
+// agrees. A time in the past ends the doubt.
+struct DoubtLeader {
+  NodeId leader;
+  Time until;
+};
 // An event for Raft::step() to handle. Timeouts need no event: just call step() at
 // Output::deadline, even if there are no inputs.
-using Input =
-    std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
-                 SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers, PartlySynced>;
+using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
+                           SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers,
+                           PartlySynced, DoubtLeader>;
 
 // ---- The output of Raft::step()
 
@@ -350,13 +358,14 @@ class Raft {
   // Changes the seed from which the next election timeouts are computed. A timeout that has already
   // begun keeps its length. The simulator uses this to repeat a run with other random numbers.
   void set_seed(uint64_t seed) { config_.seed = seed; }
-  // Nodes with a higher priority are preferred as leader. A node that has just stepped down because
-  // of a slow disk should not get leadership straight back. So its priority is 0 for a while.
-  uint64_t priority() const { return now_ < zero_priority_until_ ? 0 : priority_; }
+  // Nodes with a higher priority are preferred as leader. A node that has just given way should not
+  // get leadership straight back. So its priority is 0 for a while.
+  uint64_t priority() const { return now_ < stands_back_until_ ? 0 : priority_; }
 
   NodeId id() const { return config_.id; }
   Role role() const { return role_; }
-  // True for a pre-candidate, and for a candidate whose election has outlasted its timeout.
+  // True for a pre-candidate, for a candidate whose election has outlasted its timeout, and for a
+  // follower that doubts its leader.
   bool asks_for_pre_votes() const { return !pre_votes_.empty(); }
   bool is_leader() const { return role_ == Role::kLeader; }
   Term term() const { return hard_state_.term; }
@@ -368,6 +377,11 @@ class Raft {
   // Returns the leader that this node is temporarily ignoring because it sent data that contradicts
   // committed entries. Returns kNoNode if there is none.
   NodeId distrusted() const { return now_ < distrusted_until_ ? distrusted_ : kNoNode; }
+  // See DoubtLeader.
+  bool doubts(NodeId node) const { return node == doubted_ && now_ < doubted_until_; }
+  // Returns true if this leader has entries to commit, and has committed none for as long as it
+  // waits for an answer.
+  bool is_commit_overdue() const;
   // Returns the follower to which this leader is handing leadership over. kNoNode: no transfer is
   // under way, or this node does not lead.
   NodeId transfer_to() const { return leadership_ ? leadership_->transfer_to : kNoNode; }
@@ -453,6 +467,7 @@ class Raft {
     // - "pipeline": sending new entries without waiting for answers.
     // - "snapshot": sending a snapshot.
     // - "repair": replacing entries that the follower has lost.
+    // - "stalled": sending entries or a snapshot that do not arrive.
     std::string_view state;
     // The follower durably holds this leader's log up to this index. 0: the leader does not know
     // yet.
@@ -556,6 +571,13 @@ class Raft {
   void become_leader();
   void on_timeout_now(NodeId from, const TimeoutNow& timeout_now);
   void on_peer_gone(NodeId node);
+
+  // ---- Replacing a leader that cannot serve, defined in giving_way.cpp
+  void give_way(NoteKind why);
+  bool lets_others_go_first() const { return disk_full_ || now_ < stands_back_until_; }
+  bool is_starved(const Progress& progress) const;
+  bool holds_up_others() const;
+  void on_doubt(const DoubtLeader& doubt);
 
   // ---- What a follower does, defined in follower.cpp
   void on_append_request(NodeId from, AppendRequest& request);
@@ -675,9 +697,9 @@ class Raft {
   // True: the storage has no room for new entries (see StorageFull).
   bool disk_full_ = false;
   uint64_t priority_;
-  // After stepping down because of a slow disk, this node reports the lowest priority (0) until
-  // this time. Otherwise, the new leader might hand leadership straight back.
-  Time zero_priority_until_ = Time::min();
+  // After give_way(), this node has the lowest priority and the longest election timeouts until
+  // this time.
+  Time stands_back_until_ = Time::min();
 
   // The changes that Raft has not yet asked the caller to write to disk. `hard_state` starts as
   // true, to save the term and vote again at startup. The previous process may have written them
@@ -724,6 +746,9 @@ class Raft {
   // until distrusted_until_.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
+  // The newest DoubtLeader.
+  NodeId doubted_;
+  Time doubted_until_ = Time::min();
   // The heartbeat number and the send time of the leader's newest SnapshotRequest. The reply must
   // repeat them, so we keep them until the snapshot is installed.
   RequestStamp snapshot_stamp_;

@@ -103,6 +103,7 @@ void PlanPicker::set_messages(Fault& fault) const {
   if (flip()) fault.set_count(pick_(1, 20));
   if (flip()) fault.add_message(any(sim::MessageType_MIN, sim::MessageType_MAX));
   if (flip()) fault.add_message_name("HEARTBEAT");
+  if (flip()) fault.set_larger_than_bytes(pick_(0, 300));
 }
 
 sim::Target PlanPicker::target(int64_t nodes, bool has_subject) const {

@@ -340,6 +340,20 @@ std::string warnings_text(const net::Status& status) {
         status.id(), status.commit_us() / 1000, counted(status.queued_writes(), "write"),
         status.queue_us() / 1000, counted(status.shed_requests(), "request"));
   }
+  std::vector<uint64_t> stalled;
+  for (const net::Status::Peer& peer : status.peers()) {
+    if (peer.replication() == "stalled") stalled.push_back(peer.id());
+  }
+  constexpr std::string_view kLinkAdvice =
+      "Check whether the network between them loses large packets, as with unequal MTUs";
+  if (!stalled.empty()) {
+    text += fmt::format("node {}: its heartbeats reach {}, but its entries do not. {}\n",
+                        status.id(), nodes_text(stalled), kLinkAdvice);
+  }
+  if (status.doubts_leader()) {
+    text += fmt::format("node {}: node {} answers none of the writes that it forwards. {}\n",
+                        status.id(), status.leader(), kLinkAdvice);
+  }
   if (status.ports().is_unreached()) {
     text += fmt::format(
         "node {}: has not reached its --redis-advertise since its start. Unless a NAT explains "

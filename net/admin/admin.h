@@ -52,7 +52,7 @@ std::vector<std::string> table_lines(const std::vector<std::vector<std::string>>
 // Returns a size for people, such as "120 MB", or "-" for kUnknownFreeBytes.
 std::string bytes_text(uint64_t bytes);
 // Returns a short text that says how the leader is replicating its log to `node`:
-// - "probe", "pipeline", "snapshot" or "repair": the current mode of replication.
+// - "probe", "pipeline", "snapshot", "repair" or "stalled": the current mode of replication.
 // - "silent N s": the node has not answered the leader for N seconds.
 // - "-": `node` is the leader, or `leader` is null.
 std::string replication_of(NodeId node, const net::Status* leader);

@@ -59,11 +59,15 @@ GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
     const NoLeader why = why_no_leader(flags, answers);
     return result(why.exit, why.text);
   }
-  if (!leader->lacks_quorum()) return result(kExitDone, {});
-  return result(
-      kExitNotApplied,
-      fmt::format("node {} still leads, but too few voters answer it with an undamaged log",
-                  leader->id()));
+  if (leader->lacks_quorum()) {
+    return result(
+        kExitNotApplied,
+        fmt::format("node {} still leads, but too few voters answer it with an undamaged log",
+                    leader->id()));
+  }
+  if (leader->commit_stalled_ms() == 0) return result(kExitDone, {});
+  return result(kExitNotApplied, fmt::format("node {} leads, but has committed nothing for {} ms",
+                                             leader->id(), leader->commit_stalled_ms()));
 }
 
 bool answers_leader(uint64_t id, const net::Status& leader) {
@@ -75,7 +79,10 @@ bool answers_leader(uint64_t id, const net::Status& leader) {
 // Returns true if the node would help `leader` to commit an increment now.
 bool counts_for_commits(uint64_t id, const net::Status& leader,
                         const std::vector<NodeAnswer>& answers) {
-  if (!answers_leader(id, leader) || replication_of(NodeId(id), &leader) == "repair") return false;
+  const std::string replication = replication_of(NodeId(id), &leader);
+  if (!answers_leader(id, leader) || replication == "repair" || replication == "stalled") {
+    return false;
+  }
   const auto answer = std::ranges::find(answers, NodeId(id), &NodeAnswer::id);
   if (answer == answers.end()) return true;
   const net::Status& own = answer->message.status();

@@ -20,6 +20,7 @@ bool is_worth_logging(NoteKind kind) {
     case NoteKind::leader_found:
     case NoteKind::stepped_down_higher_term:
     case NoteKind::stepped_down_no_quorum:
+    case NoteKind::stepped_down_no_commit:
     case NoteKind::stepped_down_slow_disk:
     case NoteKind::stepped_down_full_disk:
     case NoteKind::disk_full:

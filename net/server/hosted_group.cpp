@@ -331,6 +331,7 @@ std::string HostedGroup::after_step() {
   metrics_.on_step(at, *node_, !held_requests_.empty());
   log_.on_step(at, *node_, *wal_, directory_);
   readiness_.on_writes(node_->last_output().persist_number, node_->durable_persist_number(), at);
+  readiness_.watch_commits(node_->raft(), at);
   for (const Note& note : node_->last_notes()) {
     if (note.kind == NoteKind::impossible_entry && transport_->links().is_outdated()) {
       return fmt::format(
@@ -397,6 +398,7 @@ void HostedGroup::on_peer_reached(NodeId peer) {
 void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
   progress_.on_progress(peer, progress);
   readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
+  readiness_.on_last_index(peer, LogIndex(progress.last_index()));
   const bool has_news = ports_.on_progress(now(), peer, progress);
   if (has_news || node_file_.group_identity() == 0) has_new_input_ = true;
 }
@@ -628,7 +630,7 @@ void HostedGroup::on_status_request(net::Status& status) {
   status.set_sessions_refused(sessions_.refused_count());
   metrics_.add_to(status);
   log_.add_to(status, now());
-  readiness_.judge(raft, now(), status);
+  readiness_.judge(raft, options_.election_timeout_min, now(), status);
   if (status.not_ready().empty()) status.set_not_ready(ports_.problem());
 }
 

@@ -18,6 +18,9 @@ std::string transfer_leadership(Node& node, NodeId to) {
     if (follower.id != to) continue;
     if (follower.is_silent) return fmt::format("node {} does not answer the leader", to.value());
     if (follower.state == "repair") return fmt::format("node {} is being repaired", to.value());
+    if (follower.state == "stalled") {
+      return fmt::format("the leader's entries do not reach node {}", to.value());
+    }
   }
   node.request_transfer(to);
   return {};

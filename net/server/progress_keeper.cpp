@@ -61,6 +61,7 @@ void ProgressKeeper::report_progress(Time at, const Node& node, uint64_t batch,
   progress_due_at_ = next_multiple(at, kProgressReportInterval);
   net::LogProgress progress;
   progress.set_commit_index(node.raft().commit_index().value());
+  progress.set_last_index(node.raft().log().last_index().value());
   *progress.mutable_ports() = ports_;
   identity_keeper_.fill_in(progress);
   transport.broadcast_log_progress(batch, std::move(progress));

@@ -16,6 +16,8 @@ namespace {
 // A little less than the time between two reports of a peer.
 constexpr Duration kLagMax = std::chrono::milliseconds(900);
 constexpr std::chrono::seconds kStallMin{3};
+// A group that has entries to commit, and commits none for this many election timeouts, is stalled.
+constexpr int kCommitStallTimeouts = 2;
 
 }  // namespace
 
@@ -36,13 +38,30 @@ void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {
   durable_write_count_ = durable_count;
 }
 
-void Readiness::judge(const Raft& raft, Time now, net::Status& status) const {
+void Readiness::watch_commits(const Raft& raft, Time now) {
+  if (commit_index_ != raft.commit_index()) commit_awaited_since_ = kNever;
+  commit_index_ = raft.commit_index();
+  const auto leaders = last_indexes_.find(raft.leader());
+  const bool leader_has_more = leaders != last_indexes_.end() && commit_index_ < leaders->second;
+  if (leader_has_more || commit_index_ < raft.log().last_index()) {
+    commit_awaited_since_ = std::min(commit_awaited_since_, now);
+  }
+}
+
+void Readiness::judge(const Raft& raft, Duration election_timeout, Time now,
+                      net::Status& status) const {
   const auto waited = std::chrono::floor<std::chrono::seconds>(now - writing_since_);
   // A disk that is always slow does not hang.
   const bool is_late = waited >= kStallMin && waited >= Patience::kFactor * raft.disk_time();
   if (write_count_ > durable_write_count_ && !status.disk_full() && is_late) {
     status.set_disk_stalled_seconds(static_cast<uint64_t>(waited.count()));
   }
+  const Duration patience = std::max(election_timeout, Patience::kFactor * raft.disk_time());
+  if (commit_awaited_since_ <= now - kCommitStallTimeouts * patience) {
+    status.set_commit_stalled_ms(
+        static_cast<uint64_t>((now - commit_awaited_since_) / std::chrono::milliseconds(1)));
+  }
+  status.set_doubts_leader(raft.doubts(raft.leader()));
   std::vector<NodeId> answering{raft.id()};
   for (const net::Status::Peer& peer : status.peers()) {
     const bool counts = peer.connected() && !peer.silent() && peer.replication() != "repair";
@@ -85,7 +104,11 @@ std::string Readiness::problem(const net::Status& status) const {
   if (status.certificate_expires_at() < status.wall_time()) {
     return "the node's certificate has expired, so nobody can connect with TLS";
   }
-  if (status.leader() == status.id()) return {};
+  const std::string stall =
+      status.commit_stalled_ms() == 0
+          ? ""
+          : fmt::format("the node has seen no commit for {} ms", status.commit_stalled_ms());
+  if (status.leader() == status.id()) return stall;
   const auto is_leader = [&](const net::Status::Peer& peer) {
     return peer.id() == status.leader() && peer.connected();
   };
@@ -97,7 +120,10 @@ std::string Readiness::problem(const net::Status& status) const {
     return fmt::format("the node is catching up: it has applied {} of {} log entries",
                        status.applied_index(), commits->second.next.value());
   }
-  return {};
+  if (status.doubts_leader()) {
+    return fmt::format("the leader, node {}, answers no forwarded writes", status.leader());
+  }
+  return stall;
 }
 
 }  // namespace tally

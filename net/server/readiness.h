@@ -16,10 +16,14 @@ class Readiness {
  public:
   // A peer has reported its commit index.
   void on_commit_index(NodeId peer, LogIndex index, Time now);
+  void on_last_index(NodeId peer, LogIndex index) { last_indexes_[peer] = index; }
+  // Call this after each step.
+  void watch_commits(const Raft& raft, Time now);
   // The node has asked for this many writes to its log, and this many of them are durable.
   void on_writes(uint64_t count, uint64_t durable_count, Time now);
-  // Fills in `lacks_quorum`, `disk_stalled_seconds` and `not_ready` from the rest of `status`.
-  void judge(const Raft& raft, Time now, net::Status& status) const;
+  // Fills in `lacks_quorum`, `disk_stalled_seconds`, `commit_stalled_ms`, `doubts_leader` and
+  // `not_ready`, partly from the rest of `status`.
+  void judge(const Raft& raft, Duration election_timeout, Time now, net::Status& status) const;
 
  private:
   // A node is behind if it has not applied `due`, which was committed about a second ago or more.
@@ -31,6 +35,10 @@ class Readiness {
   std::string problem(const net::Status& status) const;
 
   std::map<NodeId, Commits> commits_;
+  std::map<NodeId, LogIndex> last_indexes_;
+  // Since when this node or its leader has had entries after `commit_index_`, whoever has led.
+  LogIndex commit_index_;
+  Time commit_awaited_since_ = kNever;
   uint64_t write_count_ = 0;
   uint64_t durable_write_count_ = 0;
   Time writing_since_;  // without progress

@@ -254,6 +254,7 @@ bool is_election(const TraceLine& line) { return line.has_note(NoteKind::became_
 bool is_step_down(const TraceLine& line) {
   return line.has_note(NoteKind::stepped_down_higher_term) ||
          line.has_note(NoteKind::stepped_down_no_quorum) ||
+         line.has_note(NoteKind::stepped_down_no_commit) ||
          line.has_note(NoteKind::stepped_down_slow_disk) ||
          line.has_note(NoteKind::stepped_down_full_disk);
 }

@@ -34,6 +34,7 @@ int rank_of(NoteKind kind) {
     case repair_complete: return rank::kConsequence - 4;
     case log_truncated:
     case stepped_down_no_quorum:
+    case stepped_down_no_commit:
     case stepped_down_slow_disk:
     case stepped_down_full_disk:
     case transfer_sent:

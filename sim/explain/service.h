@@ -14,9 +14,8 @@ namespace tally::sim {
 // Returns the requests in one form, whether the history or the chronicle has them.
 std::vector<Story::Request> requests_of(const RunResult& result, const Chronicle& chronicle);
 
-// Returns the longest time for which requests have waited between two answers. An error is no
-// answer, but a refusal by the state machine is. Time in which no request waits does not count.
-Duration longest_time_without_service(const std::vector<Story::Request>& requests, VirtualTime end);
+// Returns a text such as "250 ms" or "1.6 s".
+std::string span_text(Duration span);
 
 // Returns whole lines, such as "clients: 3 operations ok, linearizable; hits = 11; longest time
 // without service 1.6 s". Empty if no client has sent a request.

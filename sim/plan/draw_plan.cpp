@@ -169,8 +169,7 @@ void draw_fault_fields(const FaultDrawer& drawer, uint64_t fault_id, const Param
       if (fault.kind() == CUT_FILE) break;
       fault.set_restart(drawer.between(fault_id, FaultAspect::kRestart, 1, 3) > 1);
       break;
-    // This kind of fault is used only in scenario files, never in random plans.
-    case MESSAGES: break;
+    case MESSAGES: break;  // it has no weight
   }
   if (traits_of(fault.kind()).scope == FaultScope::kCut) {
     fault.set_sent_arrive(drawer.between(fault_id, FaultAspect::kSentArrive, 1, 3) == 1);

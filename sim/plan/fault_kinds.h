@@ -27,7 +27,7 @@ enum class FaultGroup : uint8_t {
   kServer,    // signals, sockets and addresses, which only the server level has
   kPrograms,  // threads, commands and files, which only real programs have
   kClients,   // the clients of Tally's nodes pause, or ask one node
-  kScenario,  // used only in scenario files, never in random runs
+  kScenario,  // has no weight among the random faults
 };
 
 // The part of the simulated world that a fault affects.

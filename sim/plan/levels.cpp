@@ -108,6 +108,12 @@ std::string level_error(const Fault& fault, const Params& params) {
     return fmt::format("has the field {}, which only the server level can simulate",
                        fault.has_silence() ? "silence" : "group");
   }
+  if (is_server_level(params) && fault.has_larger_than_bytes()) {
+    const bool is_mtu = fault.effect() == NoiseEvent::LOSE && !fault.has_count() &&
+                        fault.message().empty() && fault.message_name().empty();
+    return is_mtu ? ""
+                  : "can only lose all large messages at the server level, whatever their type";
+  }
   const bool fits = is_server_level(params) ? fault.kind() != MESSAGES
                                             : traits_of(fault.kind()).group != FaultGroup::kServer;
   if (fits) return {};

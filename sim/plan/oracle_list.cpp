@@ -57,9 +57,10 @@ const OracleDescription kOracles[] = {
       "a crash after a disk call would do harm"}},
     {Oracle::kService,
      "service",
-     "a node stops only for a cause, and a healed cluster serves all its clients",
+     "a node stops only for a cause, a healthy majority serves whatever the other nodes do, and a "
+     "healed cluster serves all its clients",
      {"a node stops without a cause", "a request fails in a healthy cluster",
-      "a client waits far longer than the others",
+      "a client waits far longer than the others", "a healthy majority does not serve",
       // Capsules and scenarios of earlier releases may name these two.
       "an undisturbed cluster does not serve its clients", "a port serves none of its clients",
       "a healed member does not serve its clients"}},

@@ -231,6 +231,7 @@ PlanError targets_error(const Fault& fault, const Params& params) {
 PlanError messages_error(const Fault& fault) {
   if (!fault.has_effect()) return {"needs the field effect (as in: effect: LOSE)", ""};
   if (fault.has_count() && fault.count() < 1) return {"needs a count of at least 1", "count"};
+  if (fault.larger_than_bytes() < 0) return {"needs a size of at least 0", "larger_than_bytes"};
   std::set<int> types;
   for (int i = 0; i < fault.message_size(); ++i) {
     if (types.insert(fault.message(i)).second) continue;

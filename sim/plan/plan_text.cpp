@@ -124,6 +124,8 @@ std::string messages_text(const Fault& fault) {
   std::string text = !fault.has_count() ? "all messages"
                      : one              ? "the next message"
                                         : fmt::format("the next {} messages", fault.count());
+  if (fault.has_larger_than_bytes())
+    text += fmt::format(" of more than {} bytes", fault.larger_than_bytes());
   text += (types.empty() ? "" : " of type " + types) + " from ";
   text += fault.target_size() > 0 ? targets_text(fault.target()) : "any node";
   text += " to " + (fault.peer_size() > 0 ? targets_text(fault.peer()) : "any node");

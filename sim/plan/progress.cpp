@@ -42,6 +42,17 @@ int64_t pace_ms(const Params& params) {
   return std::max(params.raft().election_timeout_ms(), round_us(params) / 1000);
 }
 
+int64_t outage_ms_max(const Params& params, int64_t outsider_count) {
+  // A turn is the time to find a leader out, and to elect the next. A follower needs a request's
+  // timeout for the first, and a split vote costs up to eight rounds.
+  const int64_t turn_ms = params.raft().request_timeout_ms() +
+                          10 * params.raft().election_timeout_ms() + 24 * round_us(params) / 1000;
+  // The timeouts of connections do not depend on the election timeout.
+  const int64_t reconnect_ms = is_server_level(params) ? 5000 : 0;
+  // Each outsider may get a turn, and one of them a second by chance, before the majority does.
+  return (outsider_count + 2) * turn_ms + reconnect_ms;
+}
+
 int64_t attempt_us_min(const Params& params) {
   // The handshake of TLS leaves no time to spare for a name whose first address is dead.
   return (params.server().tls() > 0 ? 5 : 3) * round_us(params);

@@ -9,10 +9,21 @@
 #include "sim/plan/plan.h"
 #include "sim/plan/progress.h"
 #include "sim/raft/liveness.h"
+#include "sim/workload/service_time.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
+namespace {
+
+// Returns the requests of a workload that keeps no history.
+std::vector<Story::Request> requests_of(const Workload& workload) {
+  Story only_requests(0, 0);
+  workload.add_requests_to(only_requests);
+  return only_requests.requests();
+}
+
+}  // namespace
 
 RaftCluster::RaftCluster(const RunEnv& run)
     : Cluster(run), messages_(run.narrator, run.story, run.workload) {
@@ -179,7 +190,7 @@ std::string RaftCluster::text_of(const Packet& packet) const {
 // ---- Phases
 
 void RaftCluster::after_event() {
-  if (!is_healed_) return;
+  if (!is_healed_) return watch_service(*sim_clients_);
   liveness_->after_event();
   is_over_ = liveness_->is_over();
 }
@@ -244,6 +255,10 @@ void RaftCluster::finish(Digest& digest) {
     digest.fold(host->status().commit_index.value());
   }
   run_.result.member_changes = oracles().member_changes();
+  if (!promises_service()) return;
+  const History& history = run_.result.history;
+  run_.result.longest_without_service = longest_time_without_service(
+      history.empty() ? requests_of(run_.workload) : requests_in(history), now());
 }
 
 // Decides whether the run has passed. The clients must have received correct answers, and the run
@@ -253,11 +268,8 @@ void RaftCluster::judge() {
   sim_clients_->finish();
   finish_local_reads();
   if (run_.story != nullptr) run_.workload.add_requests_to(*run_.story);
-  if (Chronicle* chronicle = run_.narrator.chronicle()) {
-    Story only_requests(0, 0);
-    run_.workload.add_requests_to(only_requests);
-    chronicle->requests = only_requests.requests();
-  }
+  if (Chronicle* chronicle = run_.narrator.chronicle())
+    chronicle->requests = requests_of(run_.workload);
   // If the run has already failed, the workload skips its checks. We still call it because it also
   // saves the clients' operations in `result`, which helps to debug the failure.
   if (oracles().violation() || oracles().limit()) {

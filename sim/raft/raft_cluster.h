@@ -67,6 +67,8 @@ class RaftCluster : public Cluster {
   virtual bool has_status() const = 0;
   // Returns true if the ordinary clients must be served (see sim/raft/service_oracle.h).
   virtual bool promises_service() const { return false; }
+  // Called between two events of the safety phase.
+  virtual void watch_service(SimClients& /*clients*/) {}
   // From now on, these members must serve their clients (see liveness.h). At the server level, this
   // also asks their ports and further groups what ordinary clients ask.
   virtual void begin_last_round(const std::vector<NodeId>& /*nodes*/) {}

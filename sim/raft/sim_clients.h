@@ -71,6 +71,10 @@ class SimClients {
 
   // Carries out one step of the fault ASK.
   void ask(NodeId node);
+  // Lets the prober close a session that does not exist. That needs a commit as any write does, but
+  // changes nothing and meets no limit.
+  void nudge(NodeId node);
+  static constexpr SessionId kNudgedSession{0, {1, 1}};
 
   // `connections` must outlive all calls of this object. Null: the clients use SimNetwork.
   void set_connections(ClientConnections* connections) { connections_ = connections; }

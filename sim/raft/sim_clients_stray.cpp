@@ -66,4 +66,9 @@ void SimClients::ask(NodeId node) {
   flush(prober);
 }
 
+void SimClients::nudge(NodeId node) {
+  send_stray(client_count() - 1, node, CloseSessionRequest{kNudgedSession});
+  flush(client_count() - 1);
+}
+
 }  // namespace tally::sim

@@ -162,6 +162,7 @@ std::string add_summary(const dom::element& line, std::string_view file, SweepRe
   for (const auto& [field, sum] : sums) *sum += number_in(line, field);
   for (const auto& [verdict, key] : kVerdictKeys) record.verdicts[verdict] += number_in(line, key);
   record.wall_ns = std::max(record.wall_ns, number_in(line, "wall_ns"));
+  record.add_outage(number_in(line, "without_service_ns"), number_in(line, "without_service_seed"));
   if (bool yes = false; line["interrupted"].get(yes) == simdjson::SUCCESS)
     record.is_interrupted |= yes;
   add_counts(line, "seen", record.seen);
@@ -208,6 +209,12 @@ bool SweepRecord::Part::read_shard(const std::string& text) {
   const char* slash = std::from_chars(text.data(), end, shard).ptr;
   return *slash == '/' && std::from_chars(slash + 1, end, shard_count).ptr == end && shard >= 1 &&
          shard <= shard_count;
+}
+
+void SweepRecord::add_outage(uint64_t length_ns, uint64_t seed) {
+  if (length_ns < outage_ns || (length_ns == outage_ns && seed > outage_seed)) return;
+  outage_ns = length_ns;
+  outage_seed = seed;
 }
 
 void SweepRecord::raise_checker(std::string_view name, CheckerState state) {

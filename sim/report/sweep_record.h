@@ -83,6 +83,9 @@ struct SweepRecord {
   uint64_t wall_ns = 0;  // of the slowest part
   uint64_t answer_count = 0;
   uint64_t judged_answer_count = 0;
+  // The longest time without service of any run, and the first seed that has had it.
+  uint64_t outage_ns = 0;
+  uint64_t outage_seed = 0;
   // Maps the name of each kind of event or fault to how often it occurred in all runs together.
   // Kinds that never occurred are included, with the count 0.
   std::map<std::string, uint64_t> seen;
@@ -98,6 +101,7 @@ struct SweepRecord {
   std::set<std::string> refused_calls;
   std::map<std::string, CheckerState> checkers;  // the oracles that apply, by name
 
+  void add_outage(uint64_t length_ns, uint64_t seed);
   void raise_checker(std::string_view name, CheckerState state);
   Json checkers_json() const;
   void add_activity(const std::vector<NodeActivity>& nodes);

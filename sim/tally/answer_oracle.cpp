@@ -156,6 +156,13 @@ void AnswerOracle::on_send(const RaftHost& host, const Node& node, const Envelop
   }
   const VirtualTime now = oracles_.event_time();
   if (!request->is_read) books.answered_write_at = now;
+  if (!request->is_read && is_client(request->from)) {
+    if (response->index != LogIndex(0) && outcome_in_log(response->reason)) {
+      books.served_at = now;
+    } else if (response->outcome != Outcome::kRejected) {
+      books.unserved_at = now;
+    }
+  }
   if (response->outcome != Outcome::kOk) {
     if (!request->is_read) books.failed_write_at = now;
     if (!is_final) books.failed_at = now;

@@ -52,6 +52,10 @@ class AnswerOracle {
   VirtualTime rejected_port_at(const RaftHost& host) const {
     return nodes_[host.number()].rejected_at;
   }
+  // When the node on `host` last told a client what the log has decided about its write, and when
+  // it last failed a write that might succeed if it is sent again.
+  VirtualTime served_at(const RaftHost& host) const { return nodes_[host.number()].served_at; }
+  VirtualTime unserved_at(const RaftHost& host) const { return nodes_[host.number()].unserved_at; }
   // When the node on `host` last had a write without an answer.
   VirtualTime had_write_at(const RaftHost& host) const;
 
@@ -97,6 +101,8 @@ class AnswerOracle {
     LogIndex index_given_max = {};
     VirtualTime answered_write_at = VirtualTime::min();
     VirtualTime failed_write_at = VirtualTime::min();
+    VirtualTime served_at = VirtualTime::min();
+    VirtualTime unserved_at = VirtualTime::min();
     VirtualTime failed_at = VirtualTime::min();
     VirtualTime rejected_at = VirtualTime::min();
     VirtualTime serves_since = VirtualTime::max();

@@ -51,6 +51,15 @@ void NeedlessElections::on_receive(const TallyHost& host, const Envelope& envelo
   } else if (const auto* append_reply = std::get_if<AppendReply>(&envelope.message)) {
     on_answer(node, from, append_reply->term, append_reply->sent_at, append_reply->repair,
               append_reply->full);
+    if (append_reply->success && append_reply->term == node.leading_term) {
+      FollowerLog& log = node.follower_logs[from];
+      log.match_index = std::max(log.match_index, append_reply->match_index);
+      if (append_reply->match_index < append_reply->prev_log_index) log.unsynced_at = host.clock();
+    }
+  } else if (const auto* response = std::get_if<ClientResponse>(&envelope.message)) {
+    if (const auto found = node.unanswered.find(from); found != node.unanswered.end()) {
+      found->second.has_answer |= std::ranges::count(found->second.ids, response->request_id) > 0;
+    }
   } else if (const auto* snapshot = std::get_if<SnapshotRequest>(&envelope.message)) {
     note_leader_message(snapshot->term);
   } else if (const auto* snapshot_reply = std::get_if<SnapshotReply>(&envelope.message)) {
@@ -103,6 +112,11 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     }
     if (!reply->pre_vote || !reply->granted) return;
     pre_votes_[{node_of(envelope.to), reply->term}] |= uint32_t{1} << host.id().value();
+  } else if (const auto* forwarded = std::get_if<ClientRequest>(&envelope.message)) {
+    if (std::holds_alternative<ReadIndexRequest>(forwarded->operation)) return;
+    Unanswered& unanswered = nodes_[host.number()].unanswered[node_of(envelope.to)];
+    if (unanswered.ids.empty()) unanswered.since = host.clock();
+    unanswered.ids.push_back(forwarded->request_id);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
     handover_candidacies_.insert({node_of(envelope.to), timeout_now->term + 1});
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
@@ -163,6 +177,8 @@ void NeedlessElections::after_step(const TallyHost& host, RaftOracles& oracles) 
   if (node.leading_term != Term(0) && !raft.is_leader() && raft.term() == node.leading_term) {
     check_step_down(host, node, oracles);
   }
+  std::erase_if(node.unanswered, [](const auto& each) { return each.second.has_answer; });
+  if (raft.is_leader()) track_commits(host, node);
   if (node.pending_leader != kNoNode && node.pending_leader_term == raft.term()) {
     node.leader = node.pending_leader;
     node.leader_term = node.pending_leader_term;
@@ -234,7 +250,7 @@ void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& no
   const bool is_silent = node.heard_at <= host.clock() - timeout_;
   const bool gave_up =
       led && has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed});
-  if (led ? gave_up : !followed || is_silent) return;
+  if (led ? gave_up : !followed || is_silent || may_doubt(host, node)) return;
   oracles.violate(
       Oracle::kLeadership, "a node grants a vote although its leader is still active",
       fmt::format("{} grants n{} a {} for term {}, although {}", name_of(host),
@@ -301,6 +317,41 @@ void NeedlessElections::track_disk_writes(const TallyHost& host, ObservedNode& n
   node.synced_part_count = host.node().synced_part_count();
 }
 
+// REQUIRES: the node leads, and `node` is from before its step.
+void NeedlessElections::track_commits(const TallyHost& host, ObservedNode& node) {
+  const Raft& raft = host.node().raft();
+  const bool is_new = node.leading_term != raft.term();
+  if (is_new) node.follower_logs.clear();
+  if (is_new || node.commit_index == node.last_index || node.commit_index != raft.commit_index()) {
+    node.commit_awaited_since = host.clock();
+  }
+  node.commit_index = raft.commit_index();
+  node.last_index = raft.log().last_index();
+}
+
+// Returns true if the leader has waited three timeouts for a commit, and the followers that have
+// not lately blamed their disks for that are a quorum.
+bool NeedlessElections::may_give_way(const TallyHost& host, const ObservedNode& node) const {
+  const Raft& raft = host.node().raft();
+  const auto may_be_fit = [&](NodeId id) {
+    const auto log = node.follower_logs.find(id);
+    const bool is_slow = log != node.follower_logs.end() &&
+                         log->second.match_index <= raft.commit_index() &&
+                         log->second.unsynced_at > host.clock() - timeout_ &&
+                         node.answered_sent_at[id.value() - 1] > host.clock() - timeout_;
+    return id != host.id() && !is_slow;
+  };
+  return raft.commit_index() == node.commit_index && node.commit_index < node.last_index &&
+         host.clock() - node.commit_awaited_since >= 3 * timeout_ &&
+         raft.members().quorum_value<bool>(may_be_fit);
+}
+
+bool NeedlessElections::may_doubt(const TallyHost& host, const ObservedNode& node) const {
+  const auto found = node.unanswered.find(node.leader);
+  return found != node.unanswered.end() && found->second.ids.size() > 1 &&
+         host.clock() - found->second.since >= 3 * timeout_;
+}
+
 // Returns how long a leader waits for something that has taken the time `took` before.
 Duration NeedlessElections::patience_after(Duration took) const {
   return std::max(timeout_, 4 * took);
@@ -334,7 +385,7 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
   const bool has_quorum = has_quorum_contact(host, node, /*ignored=*/node.damaged_mask, timeout_);
   // Losing contact with a quorum is a valid reason for a leader to step down.
   if (!has_quorum) return;
-  if (may_give_up_disk(host, node) ||
+  if (may_give_up_disk(host, node) || may_give_way(host, node) ||
       has_any_note(host, {NoteKind::stepped_down_full_disk, NoteKind::stepped_down_removed})) {
     return;
   }

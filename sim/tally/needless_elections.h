@@ -10,12 +10,14 @@
 //   shortest election timeout (thesis §4.2.3), or if it was told that the leader's process has
 //   ended. Such a hint can be wrong. So it counts only for the node that got it, and only until
 //   this node hears from the leader again. A healthy leader can therefore be replaced only if a
-//   quorum got wrong hints at the same time.
+//   quorum got wrong hints at the same time. A node may also vote against a leader that has
+//   answered none of the requests that it has forwarded over three timeouts.
 // - A node begins an election only if a quorum has granted it pre-votes (§9.6), or if a leader has
 //   asked it to take over (§3.10).
 // - A leader must step down if no quorum has answered it within the shortest election timeout
 //   (§6.2), or if its disk has been busy with one write for that long. It may also step down
-//   because its disk is full. Otherwise it must stay the leader.
+//   because its disk is full, or after three timeouts without a commit, unless the disks of its
+//   followers are the reason. Otherwise it must stay the leader.
 //
 // A leader must also refuse writes while the disks of so many nodes are full that no quorum could
 // store them. Otherwise clients would wait for nothing, and would not know the outcome.
@@ -74,6 +76,17 @@ class NeedlessElections {
  private:
   // A candidate and the term in which it wants to lead.
   using Candidacy = std::pair<NodeId, Term>;
+  // The requests that a node has forwarded to one leader since this last answered one.
+  struct Unanswered {
+    Time since;
+    std::vector<uint64_t> ids;
+    bool has_answer = false;  // which the node handles in its next step
+  };
+  // What a follower has told its leader about its log.
+  struct FollowerLog {
+    LogIndex match_index;
+    Time unsynced_at = Time::min();  // when it last had entries that waited for its disk
+  };
   // The recent history of one node, such as when it last heard from a leader. We need this history
   // to judge the node's actions. For example, a node must not vote for a new leader just after
   // hearing from the current one.
@@ -135,6 +148,12 @@ class NeedlessElections {
     // The number of the node's latest disk write. Writes are numbered 1, 2, 3 and so on, so a
     // higher number means a new write.
     uint64_t persist_number = 0;
+    std::map<NodeId, Unanswered> unanswered;
+    // For a leader: when it last committed an entry or had none to commit, and which that was.
+    Time commit_awaited_since;
+    LogIndex commit_index;
+    LogIndex last_index;
+    std::map<NodeId, FollowerLog> follower_logs;
   };
 
   void check_votes(const TallyHost& host, const ObservedNode& node, RaftOracles& oracles) const;
@@ -147,11 +166,14 @@ class NeedlessElections {
                              RaftOracles& oracles) const;
   Duration patience_after(Duration took) const;
   bool may_give_up_disk(const TallyHost& host, const ObservedNode& node) const;
+  bool may_give_way(const TallyHost& host, const ObservedNode& node) const;
+  bool may_doubt(const TallyHost& host, const ObservedNode& node) const;
   bool must_give_up_disk(const TallyHost& host, const ObservedNode& node) const;
   bool has_quorum_contact(const TallyHost& host, const ObservedNode& node, uint32_t ignored,
                           Duration within) const;
   static void track_new_members(const TallyHost& host, ObservedNode& node);
   static void track_disk_writes(const TallyHost& host, ObservedNode& node);
+  static void track_commits(const TallyHost& host, ObservedNode& node);
   static void on_answer(ObservedNode& leader, NodeId from, Term term, Time sent_at, uint64_t repair,
                         bool full);
 

@@ -93,7 +93,9 @@ void TallyCluster::check_step(RaftHost& stepped) {
   local_reads_.after_step(host);
   const Raft& raft = host.node().raft();
   while (last_reported_index_ < raft.commit_index() && !oracles_.violation()) {
-    workload_.on_commit(raft.log().at(++last_reported_index_));
+    const Entry& entry = raft.log().at(++last_reported_index_);
+    workload_.on_commit(entry);
+    majority_.on_commit(entry);
   }
   const FeatureLevel level = host.node().state().feature_level();
   if (level > host.node().config().raft.feature_level && host.find_in(raft.members()) != nullptr) {
@@ -105,6 +107,7 @@ void TallyCluster::check_step(RaftHost& stepped) {
   if (host.is_damaged()) host.clear_damage_if_recovered();
   if (host.has_lost_write()) with_lost_writes_.insert(host.id());
   for (const Note& note : host.last_notes()) {
+    majority_.on_note(host, note);
     // A follower may lose log entries only if a fault has made its disk lose a write.
     const bool lost = note.kind == NoteKind::follower_lost_entries && !may_lack_entries(note.peer);
     // A node reports an "impossible" event when it receives a message that no correct node would

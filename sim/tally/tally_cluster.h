@@ -10,6 +10,7 @@
 #include "sim/raft/raft_cluster.h"
 #include "sim/tally/directories.h"
 #include "sim/tally/local_reads.h"
+#include "sim/tally/majority_oracle.h"
 #include "sim/tally/tally_host.h"
 #include "sim/tally/tally_oracles.h"
 
@@ -24,6 +25,7 @@ class TallyCluster : public RaftCluster {
   bool has_sessions() const override { return true; }
   bool has_status() const override { return true; }
   bool promises_service() const override { return true; }
+  void watch_service(SimClients& clients) override { majority_.after_event(clients); }
   void begin_last_round(const std::vector<NodeId>& nodes) override;
   bool admit(const RaftHost& host, const Packet& packet, VirtualTime sent_at) override;
   void check_step(RaftHost& host) override;
@@ -55,6 +57,7 @@ class TallyCluster : public RaftCluster {
   const HostEnv env_;
   Workload& workload_;
   TallyOracles oracles_;
+  MajorityOracle majority_{run_, *this, oracles_.answers()};
   LocalReads local_reads_;
   Directories directories_;
   RaftHosts hosts_;

@@ -205,7 +205,8 @@ void FaultRunner::count_fired(size_t position) {
     const Fault& fault = env_.plan[other];
     // True if `fault` is active now. Faults without a duration, such as clock jumps, never count as
     // active, because they are over at once.
-    const bool acts = fault_states_[other].begun && !fault_states_[other].ended && has_end(fault) &&
+    const bool acts = fault_states_[other].begun && !fault_states_[other].ended_at &&
+                      has_end(fault) &&
                       (!traits_of(fault.kind()).waits_for_call || fault_states_[other].hit) &&
                       !exposures_.contains(other);
     // Damage that was declined is only a crash.
@@ -251,10 +252,10 @@ void FaultRunner::count_felt_faults() {
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
     const bool has_fired = is_felt(position);
-    one = has_fired || state.ended ? exposures_.erase(one) : std::next(one);
+    one = has_fired || state.ended_at ? exposures_.erase(one) : std::next(one);
     if (has_fired) {
       count_fired(position);
-    } else if (state.ended) {
+    } else if (state.ended_at) {
       ++no_effect_count_;
       ++unfelt_[fault.kind()];
     }
@@ -265,7 +266,7 @@ void FaultRunner::count_felt_faults() {
 // example, a fault of kind FLAP cuts network links in one step, and restores them in the next.
 void FaultRunner::step(size_t position) {
   FaultState& state = fault_states_[position];
-  if (stopped_ || state.ended) return;
+  if (stopped_ || state.ended_at) return;
   const Fault& fault = env_.plan[position];
   if (fault.kind() == FLAP) {
     apply_to_links(position, state.flap_cut ? -1 : +1);
@@ -279,8 +280,8 @@ void FaultRunner::step(size_t position) {
 void FaultRunner::end(size_t position) {
   const Fault& fault = env_.plan[position];
   FaultState& state = fault_states_[position];
-  if (stopped_ || !state.begun || state.ended) return;
-  state.ended = true;
+  if (stopped_ || !state.begun || state.ended_at) return;
+  state.ended_at = env_.queue.now();
   record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
   if (env_.narrator.is_enabled()) {
@@ -312,10 +313,20 @@ void FaultRunner::stop() {
       if (acts_on(position, number))
         env_.cluster.end_fault(env_.plan[position], *env_.hosts[number]);
     }
-    state.ended = true;
+    state.ended_at = state.ended_at.value_or(env_.queue.now());
   }
   count_felt_faults();
   for (const auto& host : env_.hosts) set_disk_faults(*host);
+}
+
+std::vector<FaultRunner::Hit> FaultRunner::hits_since(VirtualTime since) const {
+  std::vector<Hit> hits;
+  for (size_t position = 0; position < fault_states_.size(); ++position) {
+    const FaultState& state = fault_states_[position];
+    if (!state.begun || state.ended_at.value_or(since) < since) continue;
+    hits.push_back({env_.plan[position], state.targets, state.affected_links});
+  }
+  return hits;
 }
 
 std::vector<int64_t> FaultRunner::begun_ns() const {
@@ -412,6 +423,8 @@ void FaultRunner::begin_message_fault(size_t position) {
   for (const int type : fault.message()) filter.types |= uint32_t{1} << type;
   filter.names.assign(fault.message_name().begin(), fault.message_name().end());
   if (filter.types == 0 && filter.names.empty()) filter.types = ~uint32_t{0};
+  if (fault.has_larger_than_bytes())
+    filter.bytes_min = static_cast<size_t>(fault.larger_than_bytes()) + 1;
   filter.effect = fault.effect();
   filter.by = ms(fault.by_ms());
   filter.remaining_count = fault.has_count() ? static_cast<uint64_t>(fault.count()) : UINT64_MAX;
@@ -427,11 +440,10 @@ void FaultRunner::trace_affected_messages() {
     if (!state.hit) count_fired(affected.id);
     state.hit = true;
     if (env_.story != nullptr) env_.story->mark_host_affected(affected.from);
-    env_.narrator.write_line(
-        {env_.queue.now(),
-         {Who::kFault},
-         fmt::format("fault {} affects a message of type {} from n{} to n{}", fault.id(),
-                     affected.what, affected.from + 1, affected.to + 1)});
+    env_.narrator.write_line({env_.queue.now(),
+                              {Who::kFault},
+                              fmt::format("fault {} affects a {} from n{} to n{}", fault.id(),
+                                          affected.what, affected.from + 1, affected.to + 1)});
   }
 }
 
@@ -554,7 +566,7 @@ void FaultRunner::release_host(const Fault& fault, Host& host) {
 // index in the list of faults, and `number` is the host's index.
 bool FaultRunner::acts_on(size_t position, uint32_t number) const {
   const FaultState& state = fault_states_[position];
-  return state.begun && !state.ended && contains(state.targets, number);
+  return state.begun && !state.ended_at && contains(state.targets, number);
 }
 
 // Returns true if the host `number` must stay down because of the fault env_.plan[position].

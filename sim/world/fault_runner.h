@@ -94,6 +94,15 @@ class FaultRunner {
   bool damage_disk(const Fault& fault, Host& host);
   void set_disk_faults(Host& host);
 
+  // A fault that has begun, with the hosts and links that it has hit (see FaultState).
+  struct Hit {
+    const Fault& fault;
+    const std::vector<uint32_t>& targets;
+    const std::vector<bool>& links;
+  };
+  // Returns those that had not ended at the time `since`.
+  std::vector<Hit> hits_since(VirtualTime since) const;
+
   // For each FaultKind, the number of faults of this kind that had an effect.
   const std::vector<uint64_t>& fired() const { return fired_; }
   // The faults that have ended before the nodes used what they disturb.
@@ -126,7 +135,7 @@ class FaultRunner {
     // True while the fault is waiting for the condition that starts it, such as "node 2 leads".
     bool armed = false;
     bool begun = false;
-    bool ended = false;
+    std::optional<VirtualTime> ended_at;
     // For a fault of kind FLAP, which cuts links and restores them again and again: true while its
     // links are cut.
     bool flap_cut = false;

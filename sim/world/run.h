@@ -162,6 +162,8 @@ struct RunResult {
   ExcuseCounts excuses;
   // Only Tally's nodes count their answers.
   AnswerCounts answers;
+  // Only for Tally's nodes (see longest_time_without_service()).
+  Duration longest_without_service{0};
   // See RaftCluster::reached().
   std::map<std::string, uint64_t> reached;
   // What the user should know although it changes no verdict, and how often it has happened.

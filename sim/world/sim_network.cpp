@@ -264,6 +264,23 @@ SimNetwork::Transit SimNetwork::transit(uint32_t from, uint32_t to, size_t bytes
   return result;
 }
 
+bool SimNetwork::loses_segment(uint32_t from, uint32_t to, size_t bytes) {
+  if (from >= node_count_ || to >= node_count_) return false;
+  const auto filter = std::ranges::find_if(filters_, [&](const MessageFilter& each) {
+    return bytes >= each.bytes_min && each.links[from * node_count_ + to];
+  });
+  if (filter == filters_.end()) return false;
+  affected_messages_.push_back({filter->id, from, to, fmt::format("segment of {} bytes", bytes)});
+  return true;
+}
+
+size_t SimNetwork::encoded_bytes(const Packet& packet) {
+  if (packet.foreign != nullptr) return packet.foreign->bytes.size();
+  frame_.clear();
+  encode_frame(packet, group_, frame_);
+  return frame_.size();
+}
+
 // Returns the fault that will lose, delay or duplicate this packet, or nullopt if no fault applies
 // to it.
 std::optional<SimNetwork::MessageFilter> SimNetwork::match_filter(uint32_t from, uint32_t to,
@@ -277,10 +294,11 @@ std::optional<SimNetwork::MessageFilter> SimNetwork::match_filter(uint32_t from,
         (filter.types >> type & 1) != 0 ||
         std::find(filter.names.begin(), filter.names.end(), name) != filter.names.end();
     if (!matches || filter.remaining_count == 0 || !filter.links[from * node_count_ + to]) continue;
+    if (filter.bytes_min > 0 && encoded_bytes(packet) < filter.bytes_min) continue;
     // The fault applies to this message. Reduce the number of messages that the fault can still
     // disturb, and save the details for the trace.
     --filter.remaining_count;
-    affected_messages_.push_back({filter.id, from, to, name});
+    affected_messages_.push_back({filter.id, from, to, "message of type " + name});
     return filter;
   }
   return std::nullopt;

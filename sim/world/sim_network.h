@@ -131,6 +131,8 @@ class SimNetwork {
   // Decides this for a segment that is sent now. Ignores whether the link is cut. `from` and `to`
   // are numbers from endpoint_number().
   Transit transit(uint32_t from, uint32_t to, size_t bytes);
+  // Returns true if a filter loses a segment of this size now.
+  bool loses_segment(uint32_t from, uint32_t to, size_t bytes);
 
   // Call this when the message in `slot` is due to arrive. Moves it to `out`. Returns false if it
   // was lost because its link was cut or reset.
@@ -181,6 +183,7 @@ class SimNetwork {
     // More message types that the fault affects, given by name. Needed for systems other than
     // Tally, whose types may be missing from the enum MessageType.
     std::vector<std::string> names;
+    size_t bytes_min = 0;  // smaller messages are not affected
     // What the fault does with the messages: LOSE, DELAY or DUPLICATE.
     NoiseEvent::Effect effect = NoiseEvent::LOSE;
     // The additional delay of a delayed message, or of the second copy of a duplicated message.
@@ -194,7 +197,7 @@ class SimNetwork {
     uint64_t id;
     uint32_t from;
     uint32_t to;
-    // The name of the message type.
+    // Such as "message of type APPEND".
     std::string what;
   };
   // Adds a rule that makes the network lose, delay or duplicate certain messages. If several rules
@@ -326,6 +329,7 @@ class SimNetwork {
   void deliver_copy(Packet copy, uint32_t link_number, Duration after);
   bool encode_and_decode(Packet& packet, uint32_t link_number, uint64_t ordinal, bool corrupt);
   std::optional<MessageFilter> match_filter(uint32_t from, uint32_t to, const Packet& packet);
+  size_t encoded_bytes(const Packet& packet);
   bool queue_for_bandwidth(Link& link, const Packet& packet, Duration& after);
 
   uint64_t seed_;

@@ -471,7 +471,8 @@ void SimTcp::deliver_due(TcpSocket to) {
     }
     const bool gets_through = can_reach(sender.machine, own.machine) &&
                               machines_[own.machine].has_power && !connection(to).silence &&
-                              !is_refused_for_now(to, segment);
+                              !is_refused_for_now(to, segment) &&
+                              !network_.loses_segment(sender.machine, own.machine, segment.bytes);
     const bool is_repeated = segment.was_lost || own.stalled_since || !gets_through;
     if (is_repeated && sender.state == End::State::kAbsent) {
       // Nobody is left to repeat the segment, and what follows it cannot be used.

@@ -14,8 +14,8 @@
 // - Keep-alive probes.
 // - Level-triggered and edge-triggered readiness (TcpPoller).
 //
-// It has no packet sizes and no congestion control. tests/sim/server/socket_conformance_test.cpp
-// compares it with real sockets.
+// A send() is one or two segments, whatever its size, and there is no congestion control.
+// tests/sim/server/socket_conformance_test.cpp compares it with real sockets.
 //
 // Machines have the numbers of SimNetwork::endpoint_number(): first the hosts, then the clients.
 #pragma once

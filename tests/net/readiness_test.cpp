@@ -25,13 +25,25 @@ class ReadinessTest : public testing::Test {
   }
 
   std::string not_ready(Time now = Time()) {
-    RaftConfig config;
-    config.id = NodeId(1);
-    config.voters = {NodeId(1), NodeId(2), NodeId(3)};
-    readiness_.judge(Raft(config, {}, Log({}, {}), {}, Time(), 0), now, status_);
+    readiness_.judge(raft_, seconds(1), now, status_);
     return status_.not_ready();
   }
+  void step(Time now, Input input) {
+    Output output;
+    raft_.step(now, {&input, 1}, output);
+    readiness_.watch_commits(raft_, now);
+  }
+  // The leader is node 2, and its entries may follow.
+  void receive(Time now, uint64_t commit_index, std::vector<Entry> entries = {}) {
+    AppendRequest append;
+    append.term = Term(1);
+    append.commit_index = LogIndex(commit_index);
+    append.entries = std::move(entries);
+    step(now, Received{NodeId(2), std::move(append)});
+  }
 
+  const RaftConfig config_{.id = NodeId(1), .voters = {NodeId(1), NodeId(2), NodeId(3)}};
+  Raft raft_{config_, {}, Log({}, {}), {}, Time()};
   Readiness readiness_;
   net::Status status_;
 };
@@ -54,6 +66,29 @@ TEST_F(ReadinessTest, ADiskHangsOnlyIfItFinishesNoWriteForSeconds) {
   readiness_.on_writes(4, 2, Time(seconds(13)));
   EXPECT_EQ(not_ready(Time(seconds(14))), "");
   EXPECT_THAT(not_ready(Time(seconds(16))), HasSubstr("not finished a write for 4 seconds"));
+}
+
+TEST_F(ReadinessTest, AGroupIsStalledOnlyWhileItsLeaderHasEntriesThatItDoesNotCommit) {
+  receive(Time(seconds(1)), 0);
+  EXPECT_EQ(not_ready(Time(seconds(9))), "");
+  readiness_.on_last_index(NodeId(2), LogIndex(1));
+  receive(Time(seconds(10)), 0);
+  EXPECT_EQ(not_ready(Time(seconds(11))), "");
+  EXPECT_THAT(not_ready(Time(seconds(13))), HasSubstr("has seen no commit for 3000 ms"));
+  Entry first;
+  first.index = LogIndex(1);
+  first.term = Term(1);
+  receive(Time(seconds(14)), 1, {first});
+  status_.clear_commit_stalled_ms();
+  EXPECT_EQ(not_ready(Time(seconds(30))), "");
+}
+
+TEST_F(ReadinessTest, AFollowerThatDoubtsItsLeaderIsNotReady) {
+  receive(Time(seconds(1)), 0);
+  step(Time(seconds(1)), DoubtLeader{NodeId(2), Time(seconds(3))});
+  EXPECT_THAT(not_ready(Time(seconds(1))), HasSubstr("node 2, answers no forwarded writes"));
+  receive(Time(seconds(3)), 0);
+  EXPECT_EQ(not_ready(Time(seconds(3))), "");
 }
 
 TEST_F(ReadinessTest, ANodeWithAnExpiredCertificateIsNotReady) {

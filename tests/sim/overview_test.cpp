@@ -14,6 +14,7 @@
 #include "sim/explain/service.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/scenario.h"
+#include "sim/workload/service_time.h"
 
 namespace tally::sim {
 namespace {
@@ -179,6 +180,9 @@ TEST(TimeWithoutService, CountsOnlyWaitingBetweenTwoAnswers) {
             700);
   EXPECT_EQ(longest_ms({request_between(0, 1000, kOk), request_between(590, 600, kRejected)}), 600);
   EXPECT_EQ(longest_ms({request_between(8000, -1, kUnknown)}), 1000);
+  Story::Request read = request_between(490, 500, kOk);
+  read.is_read = true;
+  EXPECT_EQ(longest_ms({request_between(0, 1000, kOk), read}), 1000) << "a read serves no write";
 }
 
 TEST(FaultCounts, OnlyALeaderCountsAsAnIsolatedLeader) {

@@ -1,5 +1,7 @@
-// Tests the last phase of a run, in which service is due, and the faults that follow rare paths.
+// Tests when service is due, in the last phase and from a healthy majority, and the faults that
+// follow rare paths.
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -81,6 +83,35 @@ TEST(LastPhase, HasTheWholeLoadAndOrdinaryDisks) {
   EXPECT_LT(probed.answers.judged, 20u);
   EXPECT_GT(loaded.answers.judged, 100u);
   EXPECT_LT(loaded.answers.judged, loaded.answers.all);
+}
+
+// n1 leads, and its entries are lost. So no write is committed without n2 and n3.
+TEST(HealthyMajority, NeedsWorkingDisksAndLinksAmongItsNodes) {
+  for (const char* second :
+       {"kind: DISK_STALL target { node: 3 }", "kind: PAUSE target { node: 3 }",
+        "kind: KILL target { node: 3 }", "kind: ONE_WAY target { node: 3 } peer { node: 2 }"}) {
+    const RunResult result = passing_run(fmt::format(
+        R"(params {{ duration_ms: 20000 }}
+           fault {{ kind: CLOCK_JUMP trigger {{ at_ms: 20 }} target {{ node: 1 }} by_ms: 1000 }}
+           fault {{ kind: MESSAGES trigger {{ at_ms: 1000 }} target {{ node: 1 }} effect: LOSE
+                    larger_than_bytes: 100 }}
+           fault {{ trigger {{ at_ms: 1000 }} {} }})",
+        second));
+    EXPECT_GT(result.longest_without_service, ms(18'000)) << second;
+  }
+}
+
+TEST(HealthyMajority, ServesWithinTenTimeoutsWhateverTheLeaderSuffers) {
+  for (const char* fault :
+       {"PARTITION", "ONE_WAY", "DISK_STALL", "PAUSE", "SLOW_DISK factor: 1000",
+        "SLOW_LINK by_ms: 3000", "FLAP period_ms: 150", "MESSAGES effect: LOSE message: APPEND",
+        "MESSAGES effect: LOSE larger_than_bytes: 100"}) {
+    const RunResult result = passing_run(
+        fmt::format("params {{ duration_ms: 15000 }} fault {{ trigger {{ at_ms: 1000 }} kind: {} "
+                    "target {{ role: LEADER }} }}",
+                    fault));
+    EXPECT_LT(result.longest_without_service, ms(2000)) << fault;
+  }
 }
 
 TEST(LagWatch, AnEntryIsOverdueOnlyAfterSecondsOfSteadyContact) {

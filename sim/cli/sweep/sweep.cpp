@@ -144,6 +144,7 @@ class Sweep {
     record_.cpu_ns += result.cpu_ns;
     record_.answer_count += result.answers.all;
     record_.judged_answer_count += result.answers.judged;
+    record_.add_outage(static_cast<uint64_t>(result.longest_without_service.count()), result.seed);
     for (const auto& [reason, count] : result.excuses) record_.excused[reason] += count;
     for (const auto& [remark, count] : result.remarks) record_.remarks[printable(remark)] += count;
     if (!result.sharing_problem.empty()) ++record_.remarks[boots_anew_text(result.sharing_problem)];

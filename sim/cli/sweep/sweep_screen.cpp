@@ -12,6 +12,7 @@
 #include "sim/cli/sweep/sweep_page.h"
 #include "sim/explain/layout.h"
 #include "sim/explain/plain_words.h"
+#include "sim/explain/service.h"
 #include "sim/explain/work_table.h"
 #include "sim/plan/failure_id.h"
 #include "sim/plan/plan.h"
@@ -104,6 +105,13 @@ std::string tested_row(const sim::SweepRecord& record) {
   all.add(assertions_that(record, sim::PropertyState::kHeld).size(), "assertion", " that held");
   all.add(sum_of(record.work.commands).total(), "test command");
   return labelled("tested", all.text(", "));
+}
+
+std::string outage_row(const sim::SweepRecord& record) {
+  if (record.outage_ns == 0) return {};
+  return labelled("outage",
+                  fmt::format("the longest time without service was {}, in seed {}",
+                              sim::span_text(Duration(record.outage_ns)), record.outage_seed));
 }
 
 void add_unseen(const sim::SweepRecord& record, Counts& gaps) {
@@ -229,7 +237,7 @@ std::string closing_text(const sim::SweepRecord& record, const SweepVerdict& ver
   if (!closing.is_verbose) listed.commands = record.work.commands;
   std::string text = sim::work_text(listed) + failed_rows(record, kinds) + tested_row(record);
   // After an early stop, the gaps would only distract from the violation.
-  if (!closing.has_stopped_early) text += gaps_row(record, closing);
+  if (!closing.has_stopped_early) text += outage_row(record) + gaps_row(record, closing);
   text += excused_rows(record);
   if (!closing.is_written) text += labelled("reason", "a report could not be written");
   if (closing.is_written && !closing.directory.empty())

@@ -141,6 +141,10 @@ void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, Json
                {"properties", sim::properties_json(record.properties)},
                {"checkers", record.checkers_json()},
                {"stories", stories}});
+  if (record.outage_ns > 0) {
+    summary.add(
+        {{"without_service_ns", record.outage_ns}, {"without_service_seed", record.outage_seed}});
+  }
   if (record.checkers.contains(std::string(name_of(sim::Oracle::kTest))))
     summary.add("fail_without_faults", Json::array_of(record.fail_without_faults));
 }

@@ -15,6 +15,7 @@
 #include "sim/plan/plan.h"
 #include "sim/plan/progress.h"
 #include "sim/plan/step_faults.h"
+#include "sim/tally/plan/lasting_faults.h"
 #include "sim/tally/plan/planned_changes.h"
 #include "sim/tally/plan/rare_paths.h"
 #include "sim/tally/plan/strain.h"
@@ -206,9 +207,13 @@ class TallyPlanner final : public Planner {
     if (asked.swarm()) {
       params = draw_params(seed, level_of(asked, seed), asked.params().groups());
       params = with_drawn_length(seed, params);
-      params = draws_planned_changes(seed, params)
-                   ? with_planned_changes(seed, with_own_draws(seed, params))
-                   : with_own_draws(seed, with_strain(seed, params));
+      if (draws_planned_changes(seed, params)) {
+        params = with_planned_changes(seed, with_own_draws(seed, params));
+      } else {
+        params = with_own_draws(seed, with_strain(seed, params));
+        if (draws_lasting_faults(seed, asked, params))
+          params = with_time_for_lasting_faults(params);
+      }
     }
     if (!subject.has_counters(asked.params())) {
       params.set_groups(1);  // only counters can run beside other groups
@@ -247,6 +252,7 @@ class TallyPlanner final : public Planner {
       add_first_growth(params, plan);
       add_small_disks(seed, params, subject.has_counters(params), plan);
     }
+    if (draws_lasting_faults(seed, asked, params)) add_lasting_faults(seed, params, plan);
     return plan;
   }
 

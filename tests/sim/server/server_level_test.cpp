@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "sim/default_subject.h"
 #include "sim/explain/explain.h"
 #include "sim/plan/levels.h"
+#include "sim/plan/progress.h"
 #include "sim/replay/scenario.h"
 #include "sim/tally/server/platform/text_search.h"
 #include "sim/tally/tally_subject.h"
@@ -243,6 +245,33 @@ TEST_F(ServerLevelTest, ARunIsTheSameWithATraceAndAsAScenario) {
     spec.explain = true;
     EXPECT_EQ(run(spec).digest, result.digest) << "seed " << seed;
   }
+}
+
+TEST_F(ServerLevelTest, LastingFaultsOutlastTheOraclesPatienceAtBothLevels) {
+  for (const char* level : {"level=node", "level=server"}) {
+    std::set<FaultKind> kinds;
+    for (uint64_t seed = 1; seed <= 2000; ++seed) {
+      RunSpec spec;
+      if (!make_run_spec(swarm_scenario(), seed, {level}, spec).empty()) continue;
+      if (!spec.variation_of.empty()) continue;
+      for (const Fault& fault : spec.plan) {
+        if (fault.duration_ms() > outage_ms_max(spec.params, 1)) kinds.insert(fault.kind());
+      }
+    }
+    for (const FaultKind kind :
+         {MESSAGES, PARTITION, ONE_WAY, FLAP, SLOW_LINK, SLOW_DISK, DISK_STALL, PAUSE}) {
+      EXPECT_TRUE(kinds.contains(kind)) << level << ": " << FaultKind_Name(kind);
+    }
+  }
+}
+
+TEST_F(ServerLevelTest, CanLoseLargeMessagesButNotThoseOfOneType) {
+  const std::string fault =
+      "params { level: SERVER } fault { kind: MESSAGES trigger { at_ms: 1 } effect: LOSE "
+      "larger_than_bytes: 200";
+  RunSpec spec;
+  EXPECT_EQ(error_of(fault + " }", spec), "");
+  EXPECT_THAT(error_of(fault + " message: APPEND }", spec), HasSubstr("whatever their type"));
 }
 
 TEST_F(ServerLevelTest, RunsOtherStateMachines) {

@@ -1,0 +1,18 @@
+// For how long the clients of a run have had no service, for any workload.
+#pragma once
+
+#include <vector>
+
+#include "core/counter/history.h"
+#include "sim/world/story.h"
+
+namespace tally::sim {
+
+std::vector<Story::Request> requests_in(const History& history);
+
+// Returns the longest time for which writes have waited between two answers to writes, or reads
+// between two answers to reads. An error is no answer, but a refusal by the state machine is. Time
+// in which no such request waits does not count.
+Duration longest_time_without_service(const std::vector<Story::Request>& requests, VirtualTime end);
+
+}  // namespace tally::sim
