@@ -28,8 +28,7 @@
   X(pre_vote_refused_stale_term,                                                                   \
     "pre-vote for n{p} refused: it asks for term {a}, but this node is already in term {b}")       \
   X(pre_vote_refused_voting, "pre-vote for n{p} refused: a vote in term {a} is being written")     \
-  X(pre_vote_refused_doubted, "pre-vote for n{p} refused: it has answered no forwarded writes")    \
-  X(leader_doubted, "n{p} leads, but answers no forwarded writes: asks for pre-votes")             \
+  X(leader_doubted, "n{p} leads, but answers no requests: asks for pre-votes")                     \
   X(became_candidate, "has pre-votes from a quorum: campaigns in term {a}")                        \
   X(vote_granted, "vote for n{p} granted in term {a}")                                             \
   X(vote_granted_again, "vote for n{p} in term {a} repeated")                                      \

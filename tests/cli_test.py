@@ -67,6 +67,7 @@ SWEEP_FIELDS = {
     "unsupported": NUMBER, "remarks": OBJECT, "activity": LIST, "properties": LIST, "digest": TEXT,
     "interrupted": bool, "required": LIST, "stories": LIST, "checkers": LIST,
     "known": OBJECT, "shortfalls": LIST, "work": OBJECT,
+    "without_service_ns": (NUMBER, OR_NULL), "without_service_seed": (NUMBER, OR_NULL),
 }
 REPLAY_FIELDS = {
     "outcome": TEXT, "seed": NUMBER, "fingerprint": TEXT, "recorded": TEXT,
@@ -753,7 +754,7 @@ class CliTest(unittest.TestCase):
                          ("hang: the run has too many events", 11))
         whole = Ran("sweep", "--seeds", "10..20", "--json", *HANGS).json()
         for name in ("seeds", "violations", "events", "seen", "never_seen", "coincided",
-                     "excused"):
+                     "excused", "without_service_ns"):
             self.assertEqual(total[name], whole[name], name)
         self.assertEqual(total["missing"], [])
         self.assertEqual(set(SWEEP_FIELDS) ^ set(total),

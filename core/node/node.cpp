@@ -147,7 +147,6 @@ void Node::wake() {
   snapshots_.make_room(now);
   requests_.admit_queued();
   if (!inbox_.empty()) process_inbox();
-  requests_.doubt_silent_leader();
   requests_.propose_commands();
   requests_.ask_for_read_index();
   ticks_.propose_if_due();

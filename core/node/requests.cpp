@@ -22,13 +22,8 @@ constexpr int kDummyReadTimeouts = 10;
 // are down.
 constexpr int kNoMajorityTimeouts = 5;
 
-// A follower doubts its leader if the requests that it has forwarded over this many election
-// timeouts have all gone unanswered. Slow disks cannot explain that, because a leader answers every
-// request after its timeout at the latest.
-constexpr int kUnansweredTimeouts = 3;
-// The doubt lasts for a request's timeout and this many election timeouts. That is long enough for
-// the clients to move on to other followers, and for those to come to the same doubt.
-constexpr int kDoubtTimeouts = 8;
+// The request that tests the link to the leader is too large even for a jumbo frame.
+constexpr size_t kTestBytes = 10'000;
 
 // Returns the range of all requests in `waiting` whose `context` field has the given value. There
 // may be several, or none if they were already answered.
@@ -303,32 +298,29 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
   forwards_.push_back({next_context_, client, request.request_id,
                        node_.now + node_.config.request_timeout,
                        is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown});
-  first_unanswered_deadline_ = std::min(first_unanswered_deadline_, forwards_.back().deadline);
+  node_.inputs.emplace_back(Forwarded{});
   request.request_id = next_context_++;
   request.forwarded = true;
   node_.send(endpoint_of(leader), std::move(request));
 }
 
-void Requests::doubt_silent_leader() {
-  if (forwards_.empty() || forwards_.front().deadline > node_.now) return;
-  const Duration timeout = node_.config.raft.election_timeout_min;
-  if (forwards_.front().deadline - kUnansweredTimeouts * timeout < first_unanswered_deadline_) {
-    return;
-  }
-  node_.inputs.emplace_back(
-      DoubtLeader{leader_, node_.now + node_.config.request_timeout + kDoubtTimeouts * timeout});
+// The test is a query, because leaders of all releases answer one at once if they have applied the
+// entry that it names. A refusal is as good as any other answer.
+void Requests::test_leader() {
+  const LogIndex applied = node_.state.applied_index();
+  QueryRequest test{.query = std::string(kTestBytes, '\0'),
+                    .at_least = {term_of(applied), applied}};
+  node_.send(endpoint_of(node_.raft->leader()),
+             ClientRequest{.forwarded = true, .operation = std::move(test)});
 }
 
 // Handles the leader's answer to a request from this node. Answers from an earlier leader are
 // ignored, because fail_old_leader_requests() has already failed their requests.
 void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   // Even a late answer ends a doubt. A read index does not, because small messages may still pass.
-  if (const auto [read, end] = find_by_context(reads_, response.request_id); read == end) {
-    if (from == endpoint_of(leader_)) first_unanswered_deadline_ = kNever;
-    if (!is_client(from) && node_.raft->doubts(node_of(from))) {
-      node_.inputs.emplace_back(DoubtLeader{node_of(from), Time::min()});
-    }
-  }
+  const auto [read, reads_end] = find_by_context(reads_, response.request_id);
+  if (read == reads_end && !is_client(from)) node_.inputs.emplace_back(LeaderAnswered{});
+  if (response.request_id == 0) return;
   if (from != endpoint_of(leader_)) {
     node_.note(NoteKind::forward_answer_late);
     return;
@@ -401,7 +393,6 @@ void Requests::fail_old_leader_requests() {
   // leader may still answer them.
   if (leader == kNoNode) return;
   const NodeId old_leader = std::exchange(leader_, leader);
-  first_unanswered_deadline_ = kNever;
   if (forwards_.empty()) return;
   node_.note(NoteKind::forwards_given_up, old_leader, forwards_.size(), leader.value());
   for (const Forward& forward : forwards_) {
@@ -415,6 +406,7 @@ void Requests::handle_raft_output(const Output& output) {
   const Raft& raft = *node_.raft;
   window_.after_step(node_.now, raft.is_leader() ? raft.term() : Term(0), raft.log(),
                      raft.commit_index());
+  if (output.must_test_leader) test_leader();
   if (!has_waiting()) return;
   if (output.lost_leadership || !output.refused.empty()) {
     refuse_queued(kNever, output.lost_leadership ? Reason::kNotLeader : Reason::kTransfer);

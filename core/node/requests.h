@@ -56,8 +56,6 @@ class Requests {
   // A follower sends the leader two kinds of request: forwarded client commands, and requests for a
   // read index. This function handles the answers to both.
   void on_leader_answer(Endpoint from, const ClientResponse& response);
-  // Tells Raft if the leader has long answered no forwarded request. Call this after the answers.
-  void doubt_silent_leader();
 
   // ---- After a Raft step
 
@@ -167,6 +165,7 @@ class Requests {
   void answer_write(Endpoint client, uint64_t request_id, const Answer& result);
   bool lacks_disk_room() const;
   void forward(Endpoint client, ClientRequest&& request);
+  void test_leader();
   void fail_old_leader_requests();
   void note_answer(const Answer& answer);
   void answer(Endpoint client, uint64_t request_id, const Answer& answer, Duration age = {},
@@ -225,8 +224,6 @@ class Requests {
   // The node uses it to tell clients how old its data may be (ClientResponse::age).
   Time up_to_date_at_ = Time::min();
   std::deque<Forward> forwards_;
-  // The deadline of the first request that was forwarded since `leader_` last answered one.
-  Time first_unanswered_deadline_ = kNever;
   // The last leader that this node has known, which may be this node itself. A follower forwards
   // commands to this leader, and accepts answers only from there.
   NodeId leader_;

@@ -99,7 +99,7 @@ bool Raft::has_other_live_leader(NodeId candidate) const {
   // A leader can assume that it still leads: it would have stepped down if it had lost contact with
   // a quorum.
   if (is_leader()) return true;
-  return leader_ != kNoNode && leader_ != candidate && !doubts(leader_) &&
+  return leader_ != kNoNode && leader_ != candidate && !doubts_leader() &&
          now_ - leader_heard_at_ < config_.election_timeout_min;
 }
 
@@ -117,8 +117,8 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         request.term.value(), term().value());
   }
   if (is_repairing()) return abstain(from, request);
-  if (pre_vote && doubts(from)) return refuse(NoteKind::pre_vote_refused_doubted, 0, 0);
   if (!request.transfer && has_other_live_leader(from)) {
+    if (pre_vote) on_challenge(from);
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
@@ -135,7 +135,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   }
   // While a doubted leader keeps appending, every request is out of date when it arrives. So the
   // pre-vote only says that this leader should go, and the logs decide the vote.
-  if (!is_up_to_date(request) && !(pre_vote && doubts(leader_))) {
+  if (!is_up_to_date(request) && !(pre_vote && doubts_leader())) {
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_log_behind : NoteKind::vote_refused_log_behind,
         request.last_log_index.value(), log_.last_index().value());

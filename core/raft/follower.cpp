@@ -170,7 +170,6 @@ void Raft::follow(NodeId leader, Term term) {
   if (term > hard_state_.term || role_ != Role::kFollower) become_follower(term, leader);
   leader_ = leader;
   leader_heard_at_ = now_;
-  if (!doubts(leader)) pre_votes_.clear();
   quick_elections_left_ = 0;
   reset_election_deadline();
 }

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "core/draw.h"
 #include "core/raft/raft.h"
 
 namespace tally {
@@ -21,15 +22,22 @@ constexpr int kStarvedTimeouts = 2;
 constexpr int kStalledTimeouts = 3;
 // For this many election timeouts, a node that has given way lets the others lead.
 constexpr int kStandBackTimeouts = 60;
+// A follower doubts its leader after this many tests without any answer, about a timeout apart.
+// Slow disks cannot explain that, because the answer to a test needs no disk.
+constexpr uint64_t kUnansweredTests = 3;
 
 }  // namespace
 
-// Steps down because of a fault of this node, or of its links. Its log is the longest, so it would
-// otherwise be the likeliest to win again.
+// Steps down because of a fault of this node, or of its links.
 void Raft::give_way(NoteKind why) {
   note(why, kNoNode, term().value());
-  stands_back_until_ = now_ + kStandBackTimeouts * config_.election_timeout_min;
+  stand_back();
   become_follower(term(), kNoNode);
+}
+
+// A former leader has the longest log, so it would otherwise be the likeliest to win again.
+void Raft::stand_back() {
+  stands_back_until_ = now_ + kStandBackTimeouts * config_.election_timeout_min;
 }
 
 bool Raft::is_commit_overdue() const {
@@ -67,19 +75,58 @@ bool Raft::holds_up_others() const {
   return members().has_quorum(maybe_fit);
 }
 
-// Asks for pre-votes, but stays a follower. So if the fault is this node's own, nothing changes.
-void Raft::on_doubt(const DoubtLeader& doubt) {
-  // Under load, requests time out much more often than it is worth asking.
-  if (doubts(doubt.leader) && doubt.until > now_ &&
-      doubt.until < doubted_until_ + config_.heartbeat_interval) {
+bool Raft::doubts_leader() const { return leader_ != kNoNode && test_count_ > kUnansweredTests; }
+
+// Makes this follower test its leader soon, unless an answer arrives.
+void Raft::await_answer() {
+  if (test_due_at_ != kNever || leader_ == kNoNode || is_leader()) return;
+  // Followers that come to their doubts at different times do not split their votes.
+  const Duration wait = std::max(config_.election_timeout_min, election_patience());
+  const uint64_t bits = draw(~config_.seed, config_.id.value(), term().value(), test_count_);
+  const uint64_t jitter_ns = scale(bits, static_cast<uint64_t>(wait.count() / 8));
+  test_due_at_ = now_ + wait + Duration(static_cast<int64_t>(jitter_ns));
+}
+
+void Raft::trust_leader() {
+  test_due_at_ = kNever;
+  test_count_ = 0;
+  if (role_ == Role::kFollower) pre_votes_.clear();
+}
+
+// A follower that doubts its leader asks for pre-votes, but stays a follower. So if the fault is
+// its own, nothing changes.
+void Raft::test_leader() {
+  // A node that has given way finds out whether its links are to blame.
+  if (now_ < stands_back_until_) await_answer();
+  if (leader_ == kNoNode || now_ < test_due_at_) return;
+  out_->must_test_leader = true;
+  ++test_count_;
+  test_due_at_ = kNever;
+  await_answer();
+  if (!doubts_leader() || is_repairing() || !may_campaign()) return;
+  note(NoteKind::leader_doubted, leader_);
+  pre_votes_.assign(1, config_.id);
+  request_votes(/*pre_vote=*/true, /*transfer=*/false);
+}
+
+// `from` wants to replace a leader that this node thinks alive. A follower without clients would
+// never notice what `from` has noticed, so it tests the leader too.
+void Raft::on_challenge(NodeId from) {
+  if (!is_leader()) {
+    if (test_count_ == 0) test_due_at_ = now_;
     return;
   }
-  doubted_ = doubt.leader;
-  doubted_until_ = doubt.until;
-  if (!doubts(leader_) || is_repairing() || !may_campaign()) return;
-  note(NoteKind::leader_doubted, leader_);
-  if (pre_votes_.empty()) pre_votes_.push_back(config_.id);
-  request_votes(/*pre_vote=*/true, /*transfer=*/false);
+  const auto follower = std::ranges::find(leadership_->followers, from, &Progress::id);
+  if (follower != leadership_->followers.end() &&
+      now_ - follower->contact_at < leadership_->answers.limit()) {
+    leadership_->challenged_at = now_;
+  }
+}
+
+// Returns true if this leader, which has learned of a newer term, was replaced because of doubts.
+bool Raft::is_voted_out() const {
+  return transfer_to() == kNoNode &&
+         leadership_->challenged_at >= now_ - kStalledTimeouts * round_timeout();
 }
 
 }  // namespace tally

@@ -75,7 +75,7 @@ void Raft::check_invariants() const {
   CHECK((leader_ == config_.id) == (role_ == Role::kLeader));
   CHECK(role_ == Role::kFollower || !is_repairing());
   CHECK(role_ == Role::kCandidate || asks_for_pre_votes() == (role_ == Role::kPreCandidate) ||
-        (role_ == Role::kFollower && doubted_ != kNoNode));
+        (role_ == Role::kFollower && test_count_ > 0));
   if (role_ == Role::kCandidate || role_ == Role::kLeader)
     CHECK(hard_state_.voted_for == config_.id);
   if (!leadership_) return;

@@ -156,6 +156,8 @@ struct Leadership {
   Time outrun_at;
   // When this leader last committed an entry, or had none to commit.
   Time commit_awaited_since;
+  // When a follower that gets this leader's heartbeats last asked for a pre-vote.
+  Time challenged_at = Time::min();
   // When the next heartbeat must be sent to all followers.
   Time heartbeat_due_at;
   // The index of the no-op entry that this leader appended at the beginning of its term. Until this

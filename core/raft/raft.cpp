@@ -91,6 +91,7 @@ void Output::clear() {
   snapshot_sends.clear();
   snapshot_pieces.clear();
   must_restore_snapshot = false;
+  must_test_leader = false;
   lost_leadership = false;
   deadline = kNever;
   notes.clear();
@@ -150,8 +151,10 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_transfer(*transfer);
     } else if (auto* gone = std::get_if<PeerGone>(&input)) {
       on_peer_gone(gone->node);
-    } else if (const auto* doubt = std::get_if<DoubtLeader>(&input)) {
-      on_doubt(*doubt);
+    } else if (std::holds_alternative<Forwarded>(input)) {
+      await_answer();
+    } else if (std::holds_alternative<LeaderAnswered>(input)) {
+      trust_leader();
     } else if (std::holds_alternative<PartlySynced>(input)) {
       on_disk_progress();
     }
@@ -272,7 +275,7 @@ Duration Raft::round_timeout() const {
 // Does everything that is due because time has passed.
 void Raft::handle_timeouts() {
   if (!is_leader()) {
-    if (now_ < election_deadline_) return;
+    if (now_ < election_deadline_) return test_leader();
     if (is_repairing() || !may_campaign()) {
       // This node must not start an election, because its log is damaged or because it is not
       // allowed to become the leader. It waits until a leader contacts it.
@@ -322,7 +325,8 @@ void Raft::finish_step() {
 }
 
 Time Raft::next_deadline() const {
-  if (!is_leader()) return election_deadline_;
+  if (leader_ == kNoNode) return election_deadline_;
+  if (!is_leader()) return std::min(election_deadline_, test_due_at_);
   Time deadline = leadership_->heartbeat_due_at;
   if (transfer_to() != kNoNode) deadline = std::min(deadline, leadership_->transfer_deadline);
   for (const Progress& progress : leadership_->followers) {
@@ -430,6 +434,7 @@ bool Raft::contradicts_committed(LogIndex index, Term term) const {
 void Raft::become_follower(Term term, NodeId leader) {
   CHECK(term >= hard_state_.term);
   if (is_leader()) {
+    if (term > hard_state_.term && is_voted_out()) stand_back();
     fail_reads();
     out_->lost_leadership = true;
     leadership_.reset();
@@ -453,6 +458,7 @@ void Raft::set_hard_state(Term term, NodeId voted_for) {
     pending_ack_.reset();  // the new leader must not get an answer meant for the old one
     snapshot_stamp_ = {};
     election_attempt_ = 0;
+    trust_leader();
   }
   hard_state_ = {term, voted_for};
   next_persist_.hard_state = true;

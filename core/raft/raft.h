@@ -204,18 +204,15 @@ struct PeerGone {
 struct ChangeMembers {
   std::vector<Member> members;
 };
-// Reports that `leader` answers none of the writes that this node forwards. This node keeps
-// following it, but until the time `until`, it helps to replace it. That succeeds only if a quorum
-// agrees. A time in the past ends the doubt.
-struct DoubtLeader {
-  NodeId leader;
-  Time until;
-};
+// Reports that this follower has forwarded a request to its leader.
+struct Forwarded {};
+// Reports an answer to a forwarded request, or to a test (see Output::must_test_leader).
+struct LeaderAnswered {};
 // An event for Raft::step() to handle. Timeouts need no event: just call step() at
 // Output::deadline, even if there are no inputs.
 using Input = std::variant<Received, Propose, ReadRequest, Committed, Synced, SnapshotSaved,
                            SnapshotInstalled, StorageFull, Transfer, PeerGone, ChangeMembers,
-                           PartlySynced, DoubtLeader>;
+                           PartlySynced, Forwarded, LeaderAnswered>;
 
 // ---- The output of Raft::step()
 
@@ -294,6 +291,8 @@ struct Output {
   // entry, it must replace the content of the state machine with the content of this snapshot.
   bool must_restore_snapshot = false;
 
+  // True: the caller must send the leader a large request that it can answer at once.
+  bool must_test_leader = false;
   // True: this node was the leader and lost its leadership in this step.
   bool lost_leadership = false;
   // The caller must call step() again at this time at the latest, even if there is no input.
@@ -359,8 +358,9 @@ class Raft {
   // begun keeps its length. The simulator uses this to repeat a run with other random numbers.
   void set_seed(uint64_t seed) { config_.seed = seed; }
   // Nodes with a higher priority are preferred as leader. A node that has just given way should not
-  // get leadership straight back. So its priority is 0 for a while.
-  uint64_t priority() const { return now_ < stands_back_until_ ? 0 : priority_; }
+  // get leadership straight back. So its priority is 0 for a while, and for as long as its
+  // requests do not reach the next leader.
+  uint64_t priority() const { return now_ < stands_back_until_ || doubts_leader() ? 0 : priority_; }
 
   NodeId id() const { return config_.id; }
   Role role() const { return role_; }
@@ -377,8 +377,9 @@ class Raft {
   // Returns the leader that this node is temporarily ignoring because it sent data that contradicts
   // committed entries. Returns kNoNode if there is none.
   NodeId distrusted() const { return now_ < distrusted_until_ ? distrusted_ : kNoNode; }
-  // See DoubtLeader.
-  bool doubts(NodeId node) const { return node == doubted_ && now_ < doubted_until_; }
+  // Returns true if the leader has long answered no request of this follower. The node keeps
+  // following it, but helps to replace it. That succeeds only if a quorum agrees.
+  bool doubts_leader() const;
   // Returns true if this leader has entries to commit, and has committed none for as long as it
   // waits for an answer.
   bool is_commit_overdue() const;
@@ -577,7 +578,12 @@ class Raft {
   bool lets_others_go_first() const { return disk_full_ || now_ < stands_back_until_; }
   bool is_starved(const Progress& progress) const;
   bool holds_up_others() const;
-  void on_doubt(const DoubtLeader& doubt);
+  void stand_back();
+  void await_answer();
+  void trust_leader();
+  void test_leader();
+  void on_challenge(NodeId from);
+  bool is_voted_out() const;
 
   // ---- What a follower does, defined in follower.cpp
   void on_append_request(NodeId from, AppendRequest& request);
@@ -746,9 +752,10 @@ class Raft {
   // until distrusted_until_.
   NodeId distrusted_;
   Time distrusted_until_ = Time::min();
-  // The newest DoubtLeader.
-  NodeId doubted_;
-  Time doubted_until_ = Time::min();
+  // When this follower tests its leader, unless an answer arrives. kNever if it awaits none.
+  Time test_due_at_ = kNever;
+  // The tests since the last answer in this term.
+  uint64_t test_count_ = 0;
   // The heartbeat number and the send time of the leader's newest SnapshotRequest. The reply must
   // repeat them, so we keep them until the snapshot is installed.
   RequestStamp snapshot_stamp_;

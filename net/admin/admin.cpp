@@ -351,7 +351,7 @@ std::string warnings_text(const net::Status& status) {
                         status.id(), nodes_text(stalled), kLinkAdvice);
   }
   if (status.doubts_leader()) {
-    text += fmt::format("node {}: node {} answers none of the writes that it forwards. {}\n",
+    text += fmt::format("node {}: node {} leads, but answers none of its requests. {}\n",
                         status.id(), status.leader(), kLinkAdvice);
   }
   if (status.ports().is_unreached()) {
@@ -453,7 +453,7 @@ std::string warnings_text(const net::Status& status) {
   if (!status.repairing() && !status.damage().empty()) {
     text += fmt::format(
         "node {}: has found damage, and lacks nothing now. Check the disk, unless its files were "
-        "copied or deleted. A restart clears this line ({})\n",
+        "copied or deleted. This line goes with the first restart that finds no damage ({})\n",
         status.id(), status.damage());
   }
   if (!status.repairing()) return text;

@@ -36,6 +36,28 @@ std::vector<uint64_t> working_leaders(const std::vector<NodeAnswer>& answers) {
   return leaders;
 }
 
+bool answers_leader(uint64_t id, const net::Status& leader) {
+  return id == leader.id() || std::ranges::any_of(leader.peers(), [&](const auto& peer) {
+           return peer.id() == id && peer.connected() && !peer.silent();
+         });
+}
+
+// Returns true if `leader` has a majority only with voters that doubt it.
+bool lacks_trust(const net::Status& leader, const std::vector<NodeAnswer>& answers) {
+  size_t voter_count = 0;
+  size_t trusting_count = 0;
+  bool is_doubted = false;
+  for (const net::Member& member : leader.members()) {
+    if (!member.votes()) continue;
+    ++voter_count;
+    const auto answer = std::ranges::find(answers, NodeId(member.id()), &NodeAnswer::id);
+    const bool doubts = answer != answers.end() && answer->message.status().doubts_leader();
+    is_doubted |= doubts;
+    if (!doubts && answers_leader(member.id(), leader)) ++trusting_count;
+  }
+  return is_doubted && trusting_count < majority_of(voter_count);
+}
+
 GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
                         const std::vector<NodeAnswer>& answers) {
   const auto result = [&](int exit, const std::string& problem) {
@@ -65,15 +87,14 @@ GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
         fmt::format("node {} still leads, but too few voters answer it with an undamaged log",
                     leader->id()));
   }
+  if (lacks_trust(*leader, answers)) {
+    return result(
+        kExitNotApplied,
+        fmt::format("node {} leads, but too few voters get answers from it", leader->id()));
+  }
   if (leader->commit_stalled_ms() == 0) return result(kExitDone, {});
   return result(kExitNotApplied, fmt::format("node {} leads, but has committed nothing for {} ms",
                                              leader->id(), leader->commit_stalled_ms()));
-}
-
-bool answers_leader(uint64_t id, const net::Status& leader) {
-  return id == leader.id() || std::ranges::any_of(leader.peers(), [&](const auto& peer) {
-           return peer.id() == id && peer.connected() && !peer.silent();
-         });
 }
 
 // Returns true if the node would help `leader` to commit an increment now.
@@ -87,7 +108,7 @@ bool counts_for_commits(uint64_t id, const net::Status& leader,
   if (answer == answers.end()) return true;
   const net::Status& own = answer->message.status();
   return !own.repairing() && !own.disk_full() && own.disk_stalled_seconds() == 0 &&
-         own.obstacle().empty() && own.distrusted() == 0;
+         own.obstacle().empty() && own.distrusted() == 0 && !own.doubts_leader();
 }
 
 }  // namespace

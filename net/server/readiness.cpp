@@ -61,7 +61,7 @@ void Readiness::judge(const Raft& raft, Duration election_timeout, Time now,
     status.set_commit_stalled_ms(
         static_cast<uint64_t>((now - commit_awaited_since_) / std::chrono::milliseconds(1)));
   }
-  status.set_doubts_leader(raft.doubts(raft.leader()));
+  status.set_doubts_leader(raft.doubts_leader());
   std::vector<NodeId> answering{raft.id()};
   for (const net::Status::Peer& peer : status.peers()) {
     const bool counts = peer.connected() && !peer.silent() && peer.replication() != "repair";
@@ -121,7 +121,7 @@ std::string Readiness::problem(const net::Status& status) const {
                        status.applied_index(), commits->second.next.value());
   }
   if (status.doubts_leader()) {
-    return fmt::format("the leader, node {}, answers no forwarded writes", status.leader());
+    return fmt::format("the leader, node {}, answers no requests", status.leader());
   }
   return stall;
 }

@@ -43,8 +43,8 @@ int64_t pace_ms(const Params& params) {
 }
 
 int64_t outage_ms_max(const Params& params, int64_t outsider_count) {
-  // A turn is the time to find a leader out, and to elect the next. A follower needs a request's
-  // timeout for the first, and a split vote costs up to eight rounds.
+  // A turn is the time to find a leader out, and to elect the next. A client may need a request's
+  // timeout to move on, and a split vote costs up to eight rounds.
   const int64_t turn_ms = params.raft().request_timeout_ms() +
                           10 * params.raft().election_timeout_ms() + 24 * round_us(params) / 1000;
   // The timeouts of connections do not depend on the election timeout.

@@ -116,7 +116,7 @@ def free_ports(count):
 class Cluster:
     def __init__(self, binaries, nodes=3, proxied=False, flags=(), environment=None,
                  forgetful=None, wired=False, small_disks=False, entry=(), redis=False,
-                 within=None, tls=None, starts=None):
+                 within=None, tls=None, starts=None, privileged=False):
         self.binaries = pathlib.Path(binaries)
         self.ids = list(range(1, nodes + 1))
         # The cluster begins with the first `starts` nodes. The others can join later.
@@ -128,6 +128,7 @@ class Cluster:
         # A command that wraps each node's command line. For example, ("prlimit", "--nofile=332")
         # starts the node with a limit on its open files.
         self.entry = list(entry)
+        self.as_user = () if privileged else UNPRIVILEGED
         self.forgetful = forgetful  # the library that simulates power losses, or None
         self.environment = dict(os.environ, **(environment or {}))
         if not (within or forgetful or small_disks):
@@ -212,7 +213,7 @@ class Cluster:
         # networks cannot reach each other that way. So pass --insecure to allow other addresses.
         insecure = ["--insecure"] if self.wires else []
         tls = ["--tls", str(self.tls / f"node{node}")] if self.tls else []
-        return [*entry, *self.entry, *UNPRIVILEGED, str(self.binaries / "tallyd"), *insecure, *tls,
+        return [*entry, *self.entry, *self.as_user, str(self.binaries / "tallyd"), *insecure, *tls,
                 "--id", str(node), "--data", str(self.data(node)), "--peers", self.peers(node),
                 *([] if "--join" in more else ["--bootstrap"]),
                 "--metrics-listen", f"{self.host(node)}:{self.metrics_ports[node]}", *redis,

@@ -120,5 +120,28 @@ def test_status_counts_no_follower_that_gets_no_entries():
         expect(cluster.leader() == leader and not cluster.unreadiness(leader), "the leader serves")
 
 
+def test_a_follower_without_clients_helps_to_replace_the_leader():
+    with NarrowCluster(3) as cluster:
+        leader = cluster.wait_leader()
+        cluster.narrow = {(node, leader) for node in cluster.ids}
+        follower = leader % 3 + 1
+        cluster.send_large_write(follower)
+        cluster.wait_leader(other_than=leader)
+        cluster.send_large_write(follower)
+        wait_for(lambda: cluster.ctl("get", f"{0:0200}").stdout == "1\n", "the others count")
+
+
+def test_status_fails_if_the_only_follower_gets_no_answers():
+    with NarrowCluster(2) as cluster:
+        leader = cluster.wait_leader()
+        cluster.narrow = {(3 - leader, leader)}
+        cluster.send_large_write(3 - leader)
+        wait_for(lambda: "answers no requests" in cluster.unreadiness(3 - leader),
+                 "the follower is not ready")
+        status = cluster.ctl("status", code=None)
+        expect(status.returncode != 0 and "too few voters get answers" in status.stderr,
+               status.stderr)
+
+
 if __name__ == "__main__":
     testing.main(processes=3)

@@ -284,7 +284,7 @@ def test_one_of_two_voters_repairs_the_other():
 def test_root_leaves_no_files_of_its_own():
     if os.geteuid() != 0:
         testing.skip("only root can give files away")
-    with Cluster(BIN, nodes=1, flags=FAST) as cluster:
+    with Cluster(BIN, nodes=1, flags=FAST, privileged=True) as cluster:
         for _ in range(2):
             cluster.ctl("inc", "hits")
         cluster.stop(1)

@@ -85,10 +85,11 @@ TEST_F(ReadinessTest, AGroupIsStalledOnlyWhileItsLeaderHasEntriesThatItDoesNotCo
 
 TEST_F(ReadinessTest, AFollowerThatDoubtsItsLeaderIsNotReady) {
   receive(Time(seconds(1)), 0);
-  step(Time(seconds(1)), DoubtLeader{NodeId(2), Time(seconds(3))});
-  EXPECT_THAT(not_ready(Time(seconds(1))), HasSubstr("node 2, answers no forwarded writes"));
-  receive(Time(seconds(3)), 0);
-  EXPECT_EQ(not_ready(Time(seconds(3))), "");
+  step(Time(seconds(1)), Forwarded{});
+  for (int second = 2; second <= 20; ++second) receive(Time(seconds(second)), 0);
+  EXPECT_THAT(not_ready(Time(seconds(20))), HasSubstr("node 2, answers no requests"));
+  step(Time(seconds(20)), LeaderAnswered{});
+  EXPECT_EQ(not_ready(Time(seconds(20))), "");
 }
 
 TEST_F(ReadinessTest, ANodeWithAnExpiredCertificateIsNotReady) {

@@ -141,10 +141,9 @@ void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, Json
                {"properties", sim::properties_json(record.properties)},
                {"checkers", record.checkers_json()},
                {"stories", stories}});
-  if (record.outage_ns > 0) {
-    summary.add(
-        {{"without_service_ns", record.outage_ns}, {"without_service_seed", record.outage_seed}});
-  }
+  const bool has_outage = record.outage_ns > 0;
+  summary.add({{"without_service_ns", has_outage ? Json(record.outage_ns) : Json()},
+               {"without_service_seed", has_outage ? Json(record.outage_seed) : Json()}});
   if (record.checkers.contains(std::string(name_of(sim::Oracle::kTest))))
     summary.add("fail_without_faults", Json::array_of(record.fail_without_faults));
 }
