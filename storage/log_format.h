@@ -3,7 +3,7 @@
 // parser.
 //
 // Nothing here accesses the disk, and the parser is safe to call on invalid bytes. See
-// core/wire/record.h for records in general, and docs/internals/storage.md for the exact layout.
+// core/wire/record.h for records in general, and storage/FORMAT.md for the exact layout.
 #pragma once
 
 #include <compare>

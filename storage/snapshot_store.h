@@ -1,4 +1,4 @@
-// SnapshotStore: stores snapshots in files on an abstract Disk. docs/internals/storage.md describes
+// SnapshotStore: stores snapshots in files on an abstract Disk. storage/FORMAT.md describes
 // their format.
 //
 // A new snapshot is written under a temporary name, synced and renamed. Then the directory is

@@ -4,7 +4,7 @@
 // zeros before they are used. So appending only overwrites existing bytes, which makes syncs
 // faster. Normally a write() costs one sync and no heap allocation: it writes a batch, syncs it,
 // and writes a marker (storage/marker.h), which shares the next batch's sync.
-// docs/internals/storage.md describes the format and the rules of recovery.
+// storage/FORMAT.md describes the format and the rules of recovery.
 //
 // There are three things that Wal never does:
 // - It never appends after a torn write (a write that a crash has interrupted) in the same segment.

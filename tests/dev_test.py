@@ -213,7 +213,7 @@ class Steps(DevTest):
         self.assertLessEqual({"tests", "bugs"}, set(usual))
         self.assertEqual(full[:len(usual)], usual)
         self.assertCountEqual(full, re.findall(r"(?m)^check_(\w+)\(", (TOP / CHECKS).read_text()))
-        manual = (TOP / "docs/internals/testing.md").read_text("utf-8")
+        manual = (TOP / "tests/README.md").read_text("utf-8")
         self.assertEqual([step for step in full if f"`{step}`" not in manual], [])
 
     def test_one_step_runs_alone(self):

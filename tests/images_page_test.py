@@ -8,28 +8,28 @@ import shlex
 import sys
 import unittest
 
-from pages_test import STEP, TOP, blocks, matches, run_in_one_shell
+from pages_test import NUMBERS, TEST_NAMES, TOP, commands_of, outdated, outputs_of, with_output
 import testing
+
+PAGE = TOP / "docs/guides/images.md"
+LABEL = "console image"
 
 
 @unittest.skipUnless(platform.machine() == "x86_64", "cluster files need x86-64")
 @testing.needs("redis-server")
 class ImagesPageTest(unittest.TestCase):
     def test_the_page_shows_real_output(self) -> None:
-        page = (TOP / "docs/guides/images.md").read_text("utf-8")
+        page = PAGE.read_text("utf-8")
         [cluster] = re.findall(r"(?ms)^    nodes \{.*?^    model.*?$", page)
-        [block] = blocks(page, "console image")
         docker = shlex.join([sys.executable, "-B", str(TOP / "tests/servers/images.py")])
         setup = f"""docker() {{ {docker} "$@"; }}
             PATH={shlex.quote(os.environ["TALLY_BIN_DIR"])}:$PATH
             export XDG_CACHE_HOME=${{PWD%/*}}/cache
             echo {shlex.quote(cluster)} >cluster.txtpb"""
-        steps = [(setup, ""), *STEP.findall(block)]
-        results, errors = run_in_one_shell(steps)
-        for (command, shown), (printed, code) in zip(steps, results, strict=True):
-            self.assertEqual(code, command.partition("# exit code ")[2] or "0", printed + errors)
-            self.assertTrue(matches(shown, printed), printed)
+        commands = commands_of(page, LABEL)
+        _, *outputs = outputs_of([setup, *commands])
+        self.assertFalse(outdated(PAGE, with_output(page, LABEL, commands, outputs, NUMBERS)))
 
 
 if __name__ == "__main__":
-    testing.main()
+    testing.main(arguments=TEST_NAMES)

@@ -20,7 +20,7 @@ import urllib.error
 import urllib.request
 
 from compiler_cache import compiler_cache
-from pages_test import STEP, blocks, matches
+from pages_test import REAL_TIMES, TEST_NAMES, commands_of, outdated, wanted_code, with_output
 from servers.wrapping import unwrapped
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "cluster"))
@@ -467,11 +467,12 @@ class LibraryTest(unittest.TestCase):
 
     def check_the_output_in(self, guide, project):
         """Runs the guide's `console library` block, by the rules of pages_test.py."""
-        [block] = blocks((TOP / "docs/guides" / guide).read_text("utf-8"), "console library")
-        for command, shown in STEP.findall(block):
-            code = int(command.partition("# exit code ")[2] or 0)
-            printed = run("sh", "-c", command, code=code, cwd=project)
-            self.assertTrue(matches(shown, printed), f"{guide}: $ {command}\n{printed}")
+        page, label = TOP / guide, "console library"
+        text = page.read_text("utf-8")
+        commands = commands_of(text, label)
+        outputs = [run("sh", "-c", command, code=int(wanted_code(command)), cwd=project)
+                   for command in commands]
+        self.assertFalse(outdated(page, with_output(text, label, commands, outputs, REAL_TIMES)))
 
     def test_the_simulator_finds_a_bug_in_a_third_party_system(self):
         project = self.home / "single"
@@ -479,7 +480,7 @@ class LibraryTest(unittest.TestCase):
         run("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={self.prefix}", cwd=project)
         run("cmake", "--build", "build", cwd=project)
         program = project / "build" / "singlesim"
-        self.check_the_output_in("own-system.md", project)
+        self.check_the_output_in("docs/guides/own-system.md", project)
         symbols = run("nm", "--demangle", program)
         self.assertIn("tally::sim::World::", symbols)
         own = run("nm", "--demangle", self.prefix / "bin" / "tallysim")
@@ -504,7 +505,7 @@ class LibraryTest(unittest.TestCase):
         self.assertLessEqual(scenario.read_text(encoding="utf-8").count("operation {"), 5)
         self.assertIn("linearizability", run(*hasty, "explain", scenario, code=1))
         self.assertEqual(run(program, "list"), "", "Tally's scenarios need several nodes")
-        self.check_the_output_in("unit-tests.md", project)
+        self.check_the_output_in("docs/guides/unit-tests.md", project)
         tests = project / "build" / "single_test"
         said = run("env", "ANSWER_EARLY=1", f"TMPDIR={self.home}", tests,
                    "--gtest_filter=*RandomRuns", code=1)
@@ -532,10 +533,10 @@ class LibraryTest(unittest.TestCase):
 
 class PageTest(unittest.TestCase):
     def test_code_in_the_docs_matches_the_example_sources(self):
-        for name, example in (("counter/library.md", EXAMPLE),
-                              ("guides/own-system.md", OTHER_SYSTEM),
-                              ("guides/unit-tests.md", OTHER_SYSTEM)):
-            page = (TOP / "docs" / name).read_text(encoding="utf-8")
+        for name, example in (("docs/counter/library.md", EXAMPLE),
+                              ("docs/guides/own-system.md", OTHER_SYSTEM),
+                              ("docs/guides/unit-tests.md", OTHER_SYSTEM)):
+            page = (TOP / name).read_text(encoding="utf-8")
             shown = re.findall(r"```(?:cpp|cmake)\n(.*?)```", page, re.S)
             self.assertGreater(len(shown), 3)
             code = "".join(path.read_text(encoding="utf-8") for path in example.iterdir()
@@ -545,4 +546,4 @@ class PageTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    testing.main()
+    testing.main(arguments=TEST_NAMES)

@@ -3,14 +3,18 @@
 
 A `console` block is run. All such blocks of a page share one shell, in an empty directory. A line
 that begins with `$ ` is a command. It must exit with 0, or with N if it ends in `# exit code N`.
-The lines after it are its stdout, in which `...` stands for any text, and alone for any lines.
-After the comment `<!-- needs a cluster -->`, the three nodes of docs/counter/operations.md run.
+The lines after it are its whole stdout, of which only commits and real times may vary. Numbers may
+vary too if the simulator runs real programs, whose runs depend on the computer, or if the command
+has the comment `# numbers vary`. With --rewrite, as in `./dev tutorial`, the pages get today's
+output. After the comment `<!-- needs a cluster -->`, the three nodes of docs/counter/operations.md
+run.
 
 An `sh` block takes too long, or needs the checkout. Its commands and flags must exist.
 
 Arguments select pages, as in `pages_test.py docs/counter/redis.md`.
 """
 
+import difflib
 import functools
 import os
 import pathlib
@@ -26,6 +30,7 @@ import unittest
 TOP = pathlib.Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(TOP / "tests" / "cluster"))
 from cluster import free_ports  # noqa: E402
+from servers.wrapping import unwrapped  # noqa: E402
 import testing  # noqa: E402
 
 FENCE = re.compile(r"^```([^\n]*)\n(.*?)^```$", re.S | re.M)
@@ -40,7 +45,16 @@ MANUAL_PATH = re.compile(r"https?://\S+|\b(docs/[\w/-]+\.\w+)(?:#([\w-]+))?")
 # The programs in examples that the build does not need.
 TOOL = re.compile(r"\b(?:redis-server|redis-cli|curl|go(?= test))\b")
 NAMED_PAGES = [word for word in sys.argv[1:] if word.endswith(".md")]
+REWRITES = "--rewrite" in sys.argv
+TEST_NAMES = [word for word in sys.argv[1:] if word not in ("--rewrite", *NAMED_PAGES)]
 README_WORDS_MAX = 900
+MANUAL_WORDS_MAX = 55_000
+COMMIT = re.compile(r"(?<=commit )(?:[0-9a-f]{7,}|unknown)(?:-dirty)?")
+PROGRESS = re.compile(r"^tallysim: \[\d+:\d+\].*\n", re.M)
+REAL_TIMES = re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|in [\d.]+ s:|[\d,]+ kB")
+LANES = r"^(n\d +[-x=~*p]+| +0 s .*| +(\^ )?violation at .*)\n"
+NUMBERS = re.compile(LANES + r"|^(faults that|gaps:|note:|remark:).*\n|"
+                     r"digest \w+|\b[0-9a-f]{8,}\b|[\d., ]", re.M)
 SEPARATOR = "--- exit code "
 # The verbs of ./dev without their builds. `listening` waits for the nodes that were just started.
 PRELUDE = f"""
@@ -124,6 +138,12 @@ def test_the_readme_is_short():
     assert count <= README_WORDS_MAX, f"README.md has {count} words; move some to the manual"
 
 
+def test_the_manual_is_short():
+    pages = [*TOP.glob("*.md"), *TOP.glob("docs/**/*.md")]
+    count = sum(len(page.read_text("utf-8").split()) for page in pages)
+    assert count <= MANUAL_WORDS_MAX, f"the manual has {count} words; move details to their code"
+
+
 def test_each_field_of_a_cluster_file_has_a_valid_example():
     proto = "sim/programs/config/cluster.proto"
     source = (TOP / proto).read_text("utf-8")
@@ -159,30 +179,57 @@ def unknown_words(page):
                         if word.startswith("--") and not re.search(rf"{word}(?![\w-])", known))
 
 
-def matches(expected, printed):
-    pattern = "".join("(?:.*\n)*" if line == "..." else
-                      ".*".join(map(re.escape, line.split("..."))) + "\n"
-                      for line in expected.splitlines())
-    return re.fullmatch(pattern, "".join(line.rstrip() + "\n" for line in printed.splitlines()))
+def commands_of(text, label):
+    return [command for command, _ in STEP.findall("".join(blocks(text, label)))]
 
 
-def steps_of(page):
-    """Returns the commands of the page with their expected output. They use free ports."""
-    text = page.read_text("utf-8")
-    session = "".join(blocks(text, "console"))
-    if "<!-- needs a cluster -->" in text:
-        start = blocks((TOP / "docs/counter/operations.md").read_text("utf-8"), "console")[0]
-        session = start[:start.rindex("&\n") + 2] + session
-    used = sorted(set(PORT.findall(session)))
-    ports = dict(zip(used, free_ports(len(used)) if used else []))
-    return STEP.findall(PORT.sub(lambda port: str(ports[port[0]]), session))
+def wanted_code(command):
+    wanted = re.search(r"#.*exit code (\d+)$", command)
+    return wanted[1] if wanted else "0"
 
 
-def run_in_one_shell(steps, seconds=240):
+def with_output(text, label, commands, outputs, unsteady):
+    """Returns `text` with these steps in its blocks, unless they differ only in what may vary."""
+    steps = zip(commands, outputs, strict=True)
+
+    def step(shown):
+        command, printed = next(steps)
+        printed = PROGRESS.sub("", COMMIT.sub("...", printed))
+        real = f"$ {command}\n" + "".join(line.rstrip() + "\n" for line in printed.splitlines())
+        varies = NUMBERS if "# numbers vary" in command else unsteady
+        old, new = ("".join(varies.sub("", unwrapped(one)).split()) for one in (shown[0], real))
+        return shown[0] if old == new else real
+
+    return FENCE.sub(lambda block: f"```{label}\n{STEP.sub(step, block[2])}```"
+                     if block[1] == label else block[0], text)
+
+
+def outdated(page, real):
+    """Returns how the page differs from its text `real`, or "". With --rewrite, writes that."""
+    difference = "".join(difflib.unified_diff(page.read_text("utf-8").splitlines(True),
+                                              real.splitlines(True), page.name, "today", n=1))
+    if not difference or not REWRITES:
+        return difference and f"{difference}`./dev tutorial PAGE` writes today's output."
+    page.write_text(real, "utf-8")
+    print(f"{difference}Check that the text still fits the output.")
+    return ""
+
+
+def outputs_of(commands, seconds=240):
+    """Runs the commands in one shell, and checks their exit codes."""
+    results, errors = run_in_one_shell(commands, seconds)
+    results += [("", "a timeout")] * (len(commands) - len(results))
+    for command, (printed, code) in zip(commands, results):
+        assert code == wanted_code(command), \
+            f"$ {command}\nends with {code}:\n{printed[-2000:]}\nstderr:\n{errors[-2000:]}"
+    return [printed for printed, _ in results]
+
+
+def run_in_one_shell(commands, seconds):
     """Returns the stdout and the exit code of each command, and all of stderr."""
-    testing.require(*sorted({tool for command, _ in steps for tool in TOOL.findall(command)}))
+    testing.require(*sorted({tool for command in commands for tool in TOOL.findall(command)}))
     script = PRELUDE
-    for command, _ in steps:
+    for command in commands:
         script += f"{command}\nprintf '\\n{SEPARATOR}%s\\n' $?\n"
         if command.endswith("&"):
             script += "".join(f"listening {port}\n"
@@ -205,18 +252,30 @@ def run_in_one_shell(steps, seconds=240):
 
 
 def failed_examples(page):
-    steps = steps_of(page)
-    has_programs = any(re.search(r"tallysim .*(--cluster| -- )", command) for command, _ in steps)
+    text = page.read_text("utf-8")
+    if not (commands := commands_of(text, "console")):
+        return
+    setup = []
+    if "<!-- needs a cluster -->" in text:
+        start = commands_of((TOP / "docs/counter/operations.md").read_text("utf-8"), "console")
+        setup = start[:next(at for at, one in enumerate(start) if one.startswith("tallyctl"))]
+    has_programs = any(re.search(r"tallysim .*(--cluster| -- )", one) for one in commands)
     if has_programs and platform.machine() != "x86_64":
         testing.skip("real programs need x86-64")
-    results, errors = run_in_one_shell(steps)
-    results += [("", "a timeout")] * (len(steps) - len(results))
-    for (command, expected), (printed, code) in zip(steps, results):
-        wanted = re.search(r"# exit code (\d+)$", command)
-        if code != (wanted[1] if wanted else "0") or not matches(expected, printed):
-            yield (f"$ {command}\nends with {code}, and prints:\n{printed[-2000:]}\n"
-                   f"The page shows:\n{expected}\nstderr:\n{errors[-2000:]}")
-            return
+    # The commands run with free ports, and their output gets the page's ports back.
+    shown = sorted(set(PORT.findall(" ".join(setup + commands))))
+    ports = dict(zip(shown, map(str, free_ports(len(shown))))) if shown else {}
+    try:
+        outputs = outputs_of([PORT.sub(lambda port: ports[port[0]], command)
+                              for command in setup + commands])[len(setup):]
+    except AssertionError as error:
+        yield str(error)
+        return
+    for port, free in ports.items():
+        outputs = [re.sub(rf"\b{free}\b", port, printed) for printed in outputs]
+    real = with_output(text, "console", commands, outputs, NUMBERS if has_programs else REAL_TIMES)
+    if difference := outdated(page, real):
+        yield difference
 
 
 def test_the_checks_can_fail():
@@ -229,6 +288,8 @@ def test_the_checks_can_fail():
                             (unknown_words, "```sh\n./dev gone\n```"),
                             (unknown_words, "```sh\ntallysim run --see 1\n```"),
                             (failed_examples, "```console\n$ echo 12\n1\n```"),
+                            (failed_examples, "```console\n$ echo 12\n1...\n```"),
+                            (failed_examples, "```console\n$ echo 1a # numbers vary\n1\n```"),
                             (failed_examples, "```console\n$ false\n```")):
             page.write_text(text, "utf-8")
             assert list(check(page)), text
@@ -255,7 +316,7 @@ class Pages(unittest.TestCase):
         self.check(unknown_words, self.pages)
 
     def test_examples_print_what_they_show(self):
-        self.check(failed_examples, filter(steps_of, self.pages))
+        self.check(failed_examples, self.pages)
 
 
 def setUpModule():
@@ -265,5 +326,4 @@ def setUpModule():
 
 
 if __name__ == "__main__":
-    names = [word for word in sys.argv[1:] if word not in NAMED_PAGES]
-    testing.main(arguments=names or (["Pages"] if NAMED_PAGES else []))
+    testing.main(arguments=TEST_NAMES or (["Pages"] if NAMED_PAGES or REWRITES else []))

@@ -1,4 +1,4 @@
-// Reads the examples of encoded data in docs/internals/formats.md, so that tests can check that the
+// Reads the examples of encoded data in core/wire/README.md, so that tests can check that the
 // code produces the same bytes.
 #pragma once
 
@@ -20,10 +20,10 @@ inline std::string hex_of(std::string_view bytes) {
   return hex;
 }
 
-// Returns the bytes of the example `name` in docs/internals/formats.md, as hexadecimal digits
+// Returns the bytes of the example `name` in core/wire/README.md, as hexadecimal digits
 // without spaces. Returns "" if there is no such example.
 inline std::string readme_example(std::string_view name) {
-  std::ifstream file(source_path("docs/internals/formats.md"));
+  std::ifstream file(source_path("core/wire/README.md"));
   const std::string page((std::istreambuf_iterator<char>(file)), {});
   // The example is the code block after this marker.
   size_t at = page.find(fmt::format("<!-- example: {} -->", name));

@@ -1,6 +1,6 @@
 // libraftsim is like tallysim, but the simulated computers run Debian's libraft instead of Tally.
 // libraft is the Raft library of dqlite and LXD. `./dev foreign` builds and runs this program, and
-// docs/bugs/libraft.md describes the bugs that it has found.
+// scenarios/libraft/README.md describes the bugs that it has found.
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>

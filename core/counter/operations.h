@@ -1,4 +1,4 @@
-// Encodes and decodes the commands, queries and replies of the counters. docs/internals/formats.md
+// Encodes and decodes the commands, queries and replies of the counters. core/wire/README.md
 // describes their bytes.
 #pragma once
 

@@ -124,7 +124,7 @@ class Members {
   bool has_quorum(const std::vector<NodeId>& ids) const;
 
   // encode() returns the members as the data of a log entry, and decode() reads this data. decode()
-  // returns nullopt if the data is not valid. docs/internals/formats.md describes the format.
+  // returns nullopt if the data is not valid. core/wire/README.md describes the format.
   std::string encode() const;
   static std::optional<Members> decode(std::string_view data);
 

@@ -21,7 +21,7 @@ constexpr LogTime saturating_add(LogTime time, uint64_t duration_ns) {
 }
 
 // A client's request, in the form in which it is stored in the log. One log entry can hold several
-// of them. See docs/internals/formats.md for the byte format.
+// of them. See core/wire/README.md for the byte format.
 struct LogCommand {
   // These numbers are stored on disk and sent to other nodes, so never give an old number a new
   // meaning.

@@ -1,5 +1,5 @@
 // SnapshotEncoder turns the replicated state of a node into a snapshot, and SnapshotLoader turns a
-// snapshot back into a state. docs/internals/formats.md describes the bytes.
+// snapshot back into a state. core/wire/README.md describes the bytes.
 //
 // A snapshot is a list of items, such as sessions, and is transferred in pieces. All nodes create
 // exactly the same pieces, given the same state and piece size. So if the leader changes during a

@@ -19,7 +19,7 @@ namespace {
 // Every frame begins with these four bytes: "TLLY".
 constexpr uint32_t kMagic = 0x594C4C54;
 
-// The offsets of the fields in a frame's header. docs/internals/formats.md explains the fields.
+// The offsets of the fields in a frame's header. core/wire/README.md explains the fields.
 constexpr size_t kVersionAt = 4;
 constexpr size_t kHeaderBytesAt = 6;
 constexpr size_t kHeaderChecksumAt = 8;

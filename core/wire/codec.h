@@ -1,5 +1,5 @@
 // Converts messages into bytes for the network, and back. A message with its sender and receiver
-// becomes one frame. docs/internals/formats.md describes a frame byte by byte.
+// becomes one frame. core/wire/README.md describes a frame byte by byte.
 //
 // decode_frame() is the only place where bytes from outside become messages. It can be given any
 // bytes. It never crashes, and never allocates more memory than the size of the frame justifies.
@@ -19,7 +19,7 @@
 
 namespace tally {
 
-// The newest version of the format that this program understands. docs/internals/formats.md says
+// The newest version of the format that this program understands. core/wire/README.md says
 // how to change the format.
 inline constexpr uint16_t kWireVersion = 14;
 // The oldest version that this program understands. Old versions are supported so that the nodes of

@@ -1,5 +1,5 @@
 // Net frames are the wire format for messages outside of Raft, such as handshakes, status requests
-// and administrator commands. See docs/internals/formats.md for details.
+// and administrator commands. See core/wire/README.md for details.
 // Raft messages and client requests use core/wire/codec.h instead.
 #pragma once
 

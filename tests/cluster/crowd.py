@@ -114,7 +114,7 @@ def native_words(tallyctl, node):
             with connection:
                 asker.wait(timeout=20)
                 said = connection.recv(65_536)
-    # See "Net frame" in docs/internals/formats.md.
+    # See "Net frame" in core/wire/README.md.
     hello_bytes = 24 + struct.unpack_from("<I", said, 8)[0]
     expect(len(said) > hello_bytes, f"tallyctl status says: {said}")
     return said[:hello_bytes], said[hello_bytes:]

@@ -1,5 +1,5 @@
 """A client for Tally's own protocol, which can send requests that tallyctl never sends. See
-docs/internals/formats.md for the frames, and core/wire/wire.proto for the messages.
+core/wire/README.md for the frames, and core/wire/wire.proto for the messages.
 """
 
 import ctypes
@@ -63,7 +63,7 @@ def frame(kind, sender, receiver, body, entries=()):
 
 
 def log_entry(index, term, command):
-    """Returns a log entry with a command, see "Record" in docs/internals/formats.md."""
+    """Returns a log entry with a command, see "Record" in core/wire/README.md."""
     log_time = 1 << 60
     content = struct.pack("<IB3xQQQ", len(command), 2, index, term, log_time) + command
     record = struct.pack("<Q", checksum(content)) + content

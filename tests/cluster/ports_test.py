@@ -155,7 +155,7 @@ def test_full_disks_refuse_increments_at_once_and_reads_go_on():
                     disk.fill()
 
                 # The pause lets the leader learn of full followers. An entry that only it has
-                # stored would keep its next term from answering reads (docs/internals/storage.md).
+                # stored would keep its next term from answering reads (storage/FORMAT.md).
                 def is_refused():
                     time.sleep(0.3)
                     return b"disks are full" in pipeline(client, ["INCR " + "x" * 250] * 50)[-1]

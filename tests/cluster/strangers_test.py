@@ -502,7 +502,7 @@ def test_a_forged_entry_is_reported_and_repaired():
         before = next(node for node in cluster.status() if node["id"] == victim)
         index, term = before["last_index"], before["term"]
         command = operation(b"hits", 1000)
-        # An "execute once" command, see "Log command" in docs/internals/formats.md.
+        # An "execute once" command, see "Log command" in core/wire/README.md.
         once = (varint(4) + b"k" * 16 + varint(10**12) + varint(1000) + varint(0) + varint(1000) +
                 varint(len(command)) + command)
         # Encode an AppendRequest. Its fields 1 to 6 are term, prev_log_index, prev_log_term,

@@ -1,5 +1,5 @@
 // Tests the format of log records: a record is unchanged after it was encoded and decoded, damage
-// is detected, and the bytes match the example in docs/internals/formats.md.
+// is detected, and the bytes match the example in core/wire/README.md.
 #include "core/wire/record.h"
 
 #include <gtest/gtest.h>

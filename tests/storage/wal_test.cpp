@@ -1630,10 +1630,10 @@ TEST(WalRefusal, MalformedFileNamesAreNotSegments) {
 
 // ---- The format ----
 
-// docs/internals/storage.md shows example files as hex dumps, each in a labelled code block. This
+// storage/FORMAT.md shows example files as hex dumps, each in a labelled code block. This
 // function finds the block with the label `block`, and returns its bytes.
 std::string readme_example(const std::string& block) {
-  std::ifstream readme(source_path("docs/internals/storage.md"));
+  std::ifstream readme(source_path("storage/FORMAT.md"));
   EXPECT_TRUE(readme.is_open());
   std::string line;
   while (std::getline(readme, line) && line != "```" + block) {

@@ -371,7 +371,7 @@ check_servers() {
   if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
   need_unstable
   build release tallysim tallyd tallyctl tallyd_racy
-  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py docs/bugs/etcd-watch.md
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py examples/servers/etcd/watch.md
   if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
   TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/compose_page.py
   [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd

@@ -1,5 +1,5 @@
 # Decides how source files are compiled: which of them together, how well optimised, and with which
-# precompiled headers. docs/internals/testing.md describes the result.
+# precompiled headers. tests/README.md describes the result.
 #
 # Most of a compiler's time goes into headers, and into templates that each file instantiates again.
 # So the files of a folder are compiled together, as a unit that includes them. CMake's own unity

@@ -136,7 +136,7 @@ void add_small_disks(uint64_t seed, const Params& params, bool has_counters,
   fault.set_kind(DISK_FULL);
   fault.mutable_trigger()->set_at_ms(0);
   if (has_counters && has_bounded_files(params)) {
-    // The least that docs/internals/storage.md asks for, and up to two segments more.
+    // The least that storage/FORMAT.md asks for, and up to two segments more.
     fault.set_permanent(true);
     fault.set_room_bytes(2 * kSnapshotBytesMax +
                          drawer.between("small_disks.log", 4 * segment_bytes, 6 * segment_bytes));

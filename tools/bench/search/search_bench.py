@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how often default sweeps find real bugs, and mutants of correct servers.
 
-docs/internals/search-benchmark.md explains the method. The exit code is 1 if a correct server is
+tools/bench/search/README.md explains the method. The exit code is 1 if a correct server is
 accused or has a sync without mutants, or if a sweep could not run.
 """
 
