@@ -151,7 +151,7 @@ class Packages(unittest.TestCase):
         folder = self.root / "usr/include/tally"
         public = {path.relative_to(folder).as_posix() for path in folder.rglob("*.h")
                   if "internal to Tally" not in path.read_text().partition("\n")[0]}
-        section = (TOP / "docs/start/install.md").read_text().partition("## Public headers")[2]
+        section = (TOP / "tools/packaging/README.md").read_text().partition("## Public headers")[2]
         self.assertEqual(set(re.findall(r"`([\w/]+\.h)`", section)), public)
 
     def test_an_installed_example_builds(self):

@@ -8,7 +8,7 @@
 # SOURCE_DIR is the top directory of the source tree, and GENERATED_DIR has the generated headers.
 cmake_minimum_required(VERSION 3.25)
 
-# The headers that users may rely on. docs/start/install.md lists them too.
+# The headers that users may rely on. tools/packaging/README.md lists them too.
 set(public
   testing.h testing_gtest.h testing_rapidcheck.h sim/workload/model_workload.h
   sim/checker/calls.h sim/checker/checker.h sim/checker/jepsen.h sim/checker/check_text.h
