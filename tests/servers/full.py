@@ -167,6 +167,7 @@ class FullTest(ClusterTest):
                 ("nomad/empty-node-id", "nomad", "node ID failed"),
                 ("postgresql/half-a-transfer", "sh", "it is 395, and not 400"),
                 ("redis/cancelled-migration", "redis-server-8.8.0", LOST_WRITE),
+                ("redis/failed-sync", "redis-server-8.8.0", LOST_WRITE),
                 ("zookeeper/empty-log", "sh", "FileHeader.deserialize"),
                 ("zookeeper/empty-snapshot", "sh", "No snapshot found"),
                 ("zookeeper/stale-read", "sh", LOST_WRITE)):
@@ -177,7 +178,7 @@ class FullTest(ClusterTest):
 
     def test_a_sweep_of_consul_goes_on_past_its_empty_node_id(self):
         text = example("consul/cluster").read_text() + 'known: "Failed to setup node ID"'
-        text += ' known: "it does not end after SIGTERM"'  # see docs/bugs/reports.md
+        text += ' known: "it does not end after SIGTERM"'  # see the cluster file
         summary = self.results("sweep", "--cluster", self.write("known.txtpb", text),
                                "--seeds", "1..50", "--set", "disk.written_back=false")[-1]
         self.assertGreater(summary["known"]["Failed to setup node ID"], 0)

@@ -31,6 +31,7 @@ class CounterNamer {
   }
 
   bool run() {
+    // Each wrong answer costs several checks of the history. With more, the run is undecided.
     constexpr int kWrongCountMax = 300;
     for (int count = 0; count < kWrongCountMax; ++count) {
       const Verdict whole = verdict_on(with_answers(answers_));

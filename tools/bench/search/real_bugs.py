@@ -28,6 +28,7 @@ GALLERY = {
                         Bug("kvrocks/unsynced-copy", "Sst file size mismatch|Bad table magic")],
     "minio/cluster": [Bug("minio/lost-rename", WRONG, POWER_LOSS), Bug("minio/lost-object", WRONG)],
     "nats/conditions": [Bug("nats/stale-condition", WRONG)],
+    # This file has no conditional writes, so stale-condition cannot hide its lost messages.
     "nats/log": [Bug("nats/all-lose-power", "^log: ", ("CRASH_ALL",)),
                  Bug("nats/one-power-loss", "^log: ", POWER_LOSS),
                  Bug("nats/stream-is-gone", "no responders", POWER_LOSS)],
@@ -43,6 +44,7 @@ GALLERY = {
     "redis/always": [Bug("redis/unsynced-restart", WRONG, POWER_LOSS),
                      Bug("redis/zeros-in-the-log", "Bad file format")],
     "redis/rewrite": [Bug("redis/lost-rename", WRONG)],
+    "redis/waitaof": [Bug("redis/failed-sync", WRONG, ("SYNC_FAILS",))],
     "valkey/cluster": [Bug("valkey/deleted-base", "Unable to obtain the AOF file")],
     "valkey/migration": [Bug("valkey/unsynced-config",
                              "corrupted cluster config file|has forgotten its cluster")],
