@@ -127,10 +127,13 @@ def test_all_files_name_only_pages_that_exist():
 
 def test_the_index_lists_every_page():
     index = TOP / "docs/README.md"
-    listed = {(index.parent / link).resolve()
-              for link in re.findall(r"\]\(([^)#]+)", index.read_text("utf-8"))}
-    missing = set(index.parent.rglob("*.md")) - listed - {index}
+    links = [(" ".join(text.split()), (index.parent / path).resolve())
+             for text, path in re.findall(r"\[([^]]+)\]\(([^)#]+)", index.read_text("utf-8"))]
+    missing = set(index.parent.rglob("*.md")) - {page for _, page in links} - {index}
     assert not missing, f"docs/README.md does not list {sorted(map(str, missing))}"
+    for text, page in links:
+        title = re.search(r"^# (.*)$", page.read_text("utf-8"), re.M)[1]
+        assert text == title, f"docs/README.md calls a page '{text}', but its title is '{title}'"
 
 
 def test_the_readme_is_short():
