@@ -480,7 +480,7 @@ class LibraryTest(unittest.TestCase):
         run("cmake", "-B", "build", f"-DCMAKE_PREFIX_PATH={self.prefix}", cwd=project)
         run("cmake", "--build", "build", cwd=project)
         program = project / "build" / "singlesim"
-        self.check_the_output_in("docs/guides/own-system.md", project)
+        self.check_the_output_in("examples/single/README.md", project)
         symbols = run("nm", "--demangle", program)
         self.assertIn("tally::sim::World::", symbols)
         own = run("nm", "--demangle", self.prefix / "bin" / "tallysim")
@@ -505,7 +505,7 @@ class LibraryTest(unittest.TestCase):
         self.assertLessEqual(scenario.read_text(encoding="utf-8").count("operation {"), 5)
         self.assertIn("linearizability", run(*hasty, "explain", scenario, code=1))
         self.assertEqual(run(program, "list"), "", "Tally's scenarios need several nodes")
-        self.check_the_output_in("docs/guides/unit-tests.md", project)
+        self.check_the_output_in("examples/single/unit-tests.md", project)
         tests = project / "build" / "single_test"
         said = run("env", "ANSWER_EARLY=1", f"TMPDIR={self.home}", tests,
                    "--gtest_filter=*RandomRuns", code=1)
@@ -534,8 +534,8 @@ class LibraryTest(unittest.TestCase):
 class PageTest(unittest.TestCase):
     def test_code_in_the_docs_matches_the_example_sources(self):
         for name, example in (("docs/counter/library.md", EXAMPLE),
-                              ("docs/guides/own-system.md", OTHER_SYSTEM),
-                              ("docs/guides/unit-tests.md", OTHER_SYSTEM)):
+                              ("examples/single/README.md", OTHER_SYSTEM),
+                              ("examples/single/unit-tests.md", OTHER_SYSTEM)):
             page = (TOP / name).read_text(encoding="utf-8")
             shown = re.findall(r"```(?:cpp|cmake)\n(.*?)```", page, re.S)
             self.assertGreater(len(shown), 3)

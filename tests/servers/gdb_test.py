@@ -112,7 +112,7 @@ class GdbTest(CompiledTest):
         # These depend on the compiler and on libc.
         vary = re.compile(r"0x\w+( in)?|client .*|ms in \w+ \S+|times?|(?<![:\d])[\d.]+|\s")
         for line in lines:
-            if not line.startswith(("$ ", "(gdb) ", "...")):
+            if not line.startswith(("$ ", "(gdb) ")):
                 self.assertIn(vary.sub("", line), vary.sub("", text))
 
     def test_the_socket_is_private_and_is_removed(self):
