@@ -3,7 +3,7 @@
 //
 //     int main(int argc, char** argv) { return tally::serve(argc, argv, Locks()); }
 //
-// docs/counter/library.md shows a complete example. Tally's own server, tallyd, also uses serve().
+// examples/locks/README.md shows a complete example. Tally's own server, tallyd, also uses serve().
 #pragma once
 
 #include "core/state_machine.h"

@@ -6,7 +6,7 @@
 //                              {.command = draw_command, .query = draw_query});
 //     }
 //
-// docs/counter/library.md shows a complete example.
+// examples/locks/README.md shows a complete example.
 #pragma once
 
 #include "core/state_machine.h"
@@ -27,7 +27,7 @@ int simulate(int argc, char** argv, const StateMachine& machine,
 int simulate(int argc, char** argv);
 
 // Runs the simulator's command line for a replicated system other than Tally, and returns the exit
-// code of the program. `make_system` is called for each run. docs/guides/own-system.md shows how to
+// code of the program. `make_system` is called for each run. examples/single/README.md shows how to
 // use this function.
 int simulate(int argc, char** argv, sim::MakeSystem make_system);
 // The same for a system that has other operations than those of counters, such as kv_workload().

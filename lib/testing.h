@@ -1,5 +1,5 @@
 // Runs simulations from your own unit tests. testing_gtest.h and testing_rapidcheck.h connect this
-// to googletest and rapidcheck, and docs/guides/unit-tests.md shows how to use them.
+// to googletest and rapidcheck, and examples/single/unit-tests.md shows how to use them.
 //
 //     const tally::Simulation simulation([] { return std::make_unique<MySystem>(); });
 //     EXPECT_TRUE(passes(simulation.run_seeds(1, 100)));

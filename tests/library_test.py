@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests Tally as a library, as a user would use it: installs Tally into an empty directory, and
 builds and runs the lock service in examples/locks against it. The simulator must find the two
-mistakes in its folder mistakes. The page docs/counter/library.md must show the code as it is there.
+mistakes in its folder mistakes. The page examples/locks/README.md must show the code as it is there.
 """
 
 import contextlib
@@ -533,7 +533,7 @@ class LibraryTest(unittest.TestCase):
 
 class PageTest(unittest.TestCase):
     def test_code_in_the_docs_matches_the_example_sources(self):
-        for name, example in (("docs/counter/library.md", EXAMPLE),
+        for name, example in (("examples/locks/README.md", EXAMPLE),
                               ("examples/single/README.md", OTHER_SYSTEM),
                               ("examples/single/unit-tests.md", OTHER_SYSTEM)):
             page = (TOP / name).read_text(encoding="utf-8")

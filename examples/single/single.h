@@ -1,5 +1,5 @@
 // The smallest system that is worth simulating: a single server, which writes each increment to its
-// disk before it answers. docs/guides/own-system.md explains this example.
+// disk before it answers. examples/single/README.md explains this example.
 #pragma once
 
 #include <tally/sim/foreign/journal.h>

@@ -2,7 +2,7 @@
 // node to which the directory belongs, and information with which the nodes can detect that a disk
 // was wiped or that a data directory is an old copy.
 //
-// docs/counter/identity.md has the rules, and storage/FORMAT.md says when each part is
+// net/identity/README.md has the rules, and storage/FORMAT.md says when each part is
 // written.
 //
 // The file has a checksum. Without it, a single wrong digit in the stored id of a peer would make

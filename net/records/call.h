@@ -1,5 +1,5 @@
 // Translates an HTTP request into a command or a query for labelled records
-// (core/records/request.h). docs/counter/records.md describes the requests.
+// (core/records/request.h). net/records/README.md describes the requests.
 #pragma once
 
 #include <cstdint>

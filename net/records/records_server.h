@@ -1,5 +1,5 @@
 // RecordsServer: serves labelled records (core/records/records.h) as JSON over HTTP. It runs inside
-// each node, and listens on its own port. docs/counter/records.md describes the requests.
+// each node, and listens on its own port. net/records/README.md describes the requests.
 //
 // A write with If-Match or If-None-Match takes two steps. The server reads the record and judges
 // the conditions. Then it writes, on the condition that the record still has the version that was

@@ -7,7 +7,7 @@
 //
 // The simulated clients increment and read counters, or make the calls of a ModelWorkload
 // (sim/workload/model_workload.h). A checker judges the answers that they get.
-// docs/guides/own-system.md explains how to write an adapter.
+// examples/single/README.md explains how to write an adapter.
 #pragma once
 
 #include <cstdint>
@@ -138,7 +138,7 @@ class SystemNode {
   // Returns the role, the term and the log indexes of the node. Implementing this function is
   // optional. If it returns nullopt, the simulator checks only the answers that the clients get,
   // and does not look at the node's log or counters.
-  // Fields that are never set count as unknown (see docs/guides/own-system.md).
+  // Fields that are never set count as unknown (see examples/single/README.md).
   virtual std::optional<NodeStatus> status() const { return std::nullopt; }
   // Return true while the status shows what a crash would undo, and the node holds back all that
   // depends on it: for example a new term that is not synced yet. The simulator then checks

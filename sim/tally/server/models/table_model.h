@@ -1,5 +1,5 @@
 // TableModel is the specification of the HTTP port, for one client that has a table to itself. It
-// is written from docs/counter/records.md and RFC 9110, and shares no code with the server.
+// is written from net/records/README.md and RFC 9110, and shares no code with the server.
 #pragma once
 
 #include <cstdint>
