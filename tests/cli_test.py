@@ -496,8 +496,8 @@ class CliTest(unittest.TestCase):
         for line in lines[2:]:
             self.assertRegex(line, "^(declined or excused|not tested, because it happened in no)"
                                    "|^[0-9]+ of [0-9]+ steps met a fault|^steps that met none: "
-                                   "|^[0-9,]+ answers were checked for safety; [0-9,]+ of them, "
-                                   "in the last phase, also had to succeed$")
+                                   "|^[0-9,]+ answers were checked; [0-9,]+ came after the "
+                                   "recovery, when no request may fail$")
 
     def test_sweep_json(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", "--json", *SMALL)

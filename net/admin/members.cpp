@@ -548,7 +548,7 @@ void MembersChanger::print_plan() const {
 }
 
 // Prints the steps of the planned membership change as one JSON object, for other programs to read.
-// docs/reference/interfaces.md describes its fields.
+// tools/tallyctl/README.md describes its fields.
 void MembersChanger::print_plan_json() const {
   const MemberMap unavailable = unavailable_members();
   std::vector<uint64_t> silent_ids;

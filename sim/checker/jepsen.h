@@ -1,5 +1,5 @@
 // Reads the histories of Jepsen and Maelstrom: EDN or JSON (one map after the other, or one list of
-// them), or the lines of a log. docs/checkers/checker.md says what their operations mean.
+// them), or the lines of a log. formats/README.md says what their operations mean.
 #pragma once
 
 #include <array>

@@ -1,6 +1,6 @@
 // Checks the isolation of transactions that append unique items to lists, and read them. A read
 // shows the order of all appends before it, so Adya's dependencies can be inferred from outside
-// (Kingsbury and Alvaro, "Elle"). docs/checkers/transactions.md defines the levels and the
+// (Kingsbury and Alvaro, "Elle"). transactions/README.md defines the levels and the
 // anomalies.
 #pragma once
 

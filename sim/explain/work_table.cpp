@@ -10,6 +10,7 @@
 #include "core/user_text.h"
 #include "sim/explain/activity.h"
 #include "sim/explain/plain_words.h"
+#include "sim/plan/risks.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
@@ -127,7 +128,8 @@ std::string step_coverage_text(const StepTable& steps) {
   if (missed.empty()) return text;
   std::set<std::string> named;
   for (const auto& [rank, name] : missed) {
-    if (named.size() < kNamedMax) named.insert(name);
+    const Risk* risk = find_risk(name);
+    if (named.size() < kNamedMax) named.emplace(risk != nullptr ? risk->text : name);
   }
   text += printable(fmt::format("steps that met none: {}", fmt::join(named, "; ")));
   if (named.size() == missed.size()) return text + "\n";

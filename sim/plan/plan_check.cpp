@@ -110,10 +110,9 @@ PlanError trigger_error(const Trigger& trigger, const Params& params) {
                                         : "trigger.from_ms"};
   }
   if (trigger.first_start() || trigger.at_ms() < params.duration_ms()) return {};
-  return {
-      fmt::format("begins at {} ms, but must begin before the safety phase ends (duration_ms: {})",
-                  trigger.at_ms(), params.duration_ms()),
-      "trigger.at_ms"};
+  return {fmt::format("begins at {} ms, but must begin before healing (duration_ms: {})",
+                      trigger.at_ms(), params.duration_ms()),
+          "trigger.at_ms"};
 }
 
 // Returns the name of a field that is set but does not apply to this kind of fault, or an empty
@@ -307,9 +306,11 @@ PlanError program_field_error(const Subject& subject, const Fault& fault) {
   if (!field.empty() && !subject.has_wall_clock)
     return {fmt::format("has {}, which needs a cluster file", field), field};
   const StepSeen& step = fault.trigger().when().step();
-  if (waits_for_risk(fault) && std::ranges::count(kRisks, step.name()) == 0) {
+  if (waits_for_risk(fault) && find_risk(step.name()) == nullptr) {
+    std::vector<std::string_view> names;
+    for (const Risk& risk : kRisks) names.push_back(risk.name);
     return {fmt::format("waits for a risk that does not exist; choose among '{}'",
-                        fmt::join(kRisks, "', '")),
+                        fmt::join(names, "', '")),
             "trigger.when.step.name"};
   }
   if (!fault.one_connection()) return {};

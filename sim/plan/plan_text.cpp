@@ -10,6 +10,7 @@
 #include "core/text.h"
 #include "sim/plan/lifetime_operations.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/risks.h"
 
 namespace tally::sim {
 namespace {
@@ -66,8 +67,10 @@ std::string ordinal_text(int64_t number) {
 
 std::string step_condition_text(const StepSeen& step) {
   std::string text = step.has_node() ? fmt::format("n{}", step.node()) : "a node";
-  text += step.has_name() ? fmt::format(" comes to the step '{}'", printable(step.name()))
-                          : " comes to a rare step";
+  const Risk* risk = find_risk(step.name());
+  text += risk != nullptr   ? fmt::format(" comes to {}", risk->text)
+          : step.has_name() ? fmt::format(" comes to the step '{}'", printable(step.name()))
+                            : " comes to a rare step";
   if (step.has_after()) {
     text += step.after().empty() ? " after its start"
                                  : fmt::format(" after '{}'", printable(step.after()));

@@ -2,6 +2,7 @@
 // only chooses the moment of a fault; the checkers decide whether harm was done.
 #pragma once
 
+#include <algorithm>
 #include <string_view>
 
 #include "sim/plan/scenario.pb.h"
@@ -21,8 +22,23 @@ inline constexpr std::string_view kUnsyncedRename = "risk unsynced rename";
 // A program learns that a sync has failed, and may go on as if it had not.
 inline constexpr std::string_view kFailedSync = "risk failed sync";
 
-inline constexpr std::string_view kRisks[] = {kEarlyAnswer,     kRareEarlyAnswer, kThinEarlyAnswer,
-                                              kUnsyncedRestart, kUnsyncedRename,  kFailedSync};
+struct Risk {
+  std::string_view name;  // in scenarios and JSON
+  std::string_view text;  // in messages
+};
+inline constexpr Risk kRisks[] = {
+    {kEarlyAnswer, "an answer before a majority has synced"},
+    {kRareEarlyAnswer, "an unusual answer before a majority has synced"},
+    {kThinEarlyAnswer, "an answer for an unsynced write that few nodes have"},
+    {kUnsyncedRestart, "a restart with unsynced data"},
+    {kUnsyncedRename, "a rename of unsynced data"},
+    {kFailedSync, "a failed sync"}};
+
+// Returns null if the step is no risk.
+inline const Risk* find_risk(std::string_view step) {
+  const Risk* found = std::ranges::find(kRisks, step, &Risk::name);
+  return found == std::end(kRisks) ? nullptr : found;
+}
 
 inline bool waits_for_risk(const Fault& fault) {
   return fault.trigger().when().step().name().starts_with("risk ");

@@ -299,9 +299,8 @@ void ProcessCluster::heal() {
     run_.faults.start_node(*node);
   }
   if (programs_.setup.server_count() == 0) return;
-  run_.narrator.write_line({programs_.now(),
-                            {Who::kPhase},
-                            "the liveness phase begins: all faults are over, and all nodes run"});
+  run_.narrator.write_line(
+      {programs_.now(), {Who::kPhase}, "healing: all faults are over, and all nodes run"});
 }
 
 void ProcessCluster::on_deadline() {

@@ -68,7 +68,7 @@ void LivenessPhase::continue_healing() {
   env_.narrator.write_line(
       {env_.queue.now(),
        {Who::kPhase},
-       fmt::format("the liveness phase begins with the healed nodes {}{}{}", healed_text(),
+       fmt::format("healing: all faults are over for {}{}{}", healed_text(),
                    all ? "" : " (all others are frozen)",
                    silent ? "; they must reach the same state without any clients" : "")});
   set_goal(silent ? Goal::kConvergeWithoutClients : Goal::kCommitTestCommand);

@@ -210,7 +210,7 @@ bool RaftCluster::extend_safety_phase() {
   const bool is_extended = now() > VirtualTime(ms(params.duration_ms()));
   if (!has_calm || !has_random_clients || has_answers || is_extended) return false;
   oracles().excuse(excuse::kSafetyPhaseExtended,
-                   "the clients have received almost no answers, so the safety phase is extended");
+                   "the clients have received almost no answers, so healing is put off");
   run_.hosts.network.end_noise();
   run_.hosts.queue.push(now() + kExtraTimeouts * ms(pace_ms(params)), EventKind::kPhase, 0);
   return true;
@@ -281,7 +281,7 @@ void RaftCluster::judge() {
   if (oracles().violation() || result.verdict != RunResult::Verdict::kOk) return;
   if (result.committed_count == 0 && has_status() && reported().commit_index) {
     result.verdict = RunResult::Verdict::kVacuous;
-    result.reason = "nothing was committed in the safety phase";
+    result.reason = "nothing was committed before healing";
   }
   check_if_vacuous(/*needs_answers=*/true);
 }

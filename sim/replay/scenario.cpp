@@ -179,7 +179,7 @@ std::string operation_error(const Subject& subject, const ClientOperation& opera
   const std::string name_error = counter_name_error(operation.counter());
   if (!name_error.empty()) return "has an invalid counter name: " + name_error;
   if (operation.counter() == kProbeCounter) {
-    return "uses the counter 'liveness', which is reserved for the liveness phase";
+    return "uses the counter 'liveness', which is reserved for the test of the recovery";
   }
   if (operation.get() == operation.has_add()) return "needs either add or get: true, but not both";
   if (operation.get() && (operation.has_lower() || operation.has_upper())) {
@@ -254,10 +254,8 @@ std::string expectation_failure(const Expect& expect, const RunResult& result) {
     const auto leader = static_cast<int64_t>(result.leader_at_safety_end.value());
     const auto& among = expect.leader_among();
     if (std::find(among.begin(), among.end(), leader) == among.end()) {
-      return leader == 0
-                 ? "there was no leader at the end of the safety phase"
-                 : fmt::format("n{} led at the end of the safety phase, but is not in leader_among",
-                               leader);
+      return leader == 0 ? "there was no leader at healing"
+                         : fmt::format("n{} led at healing, but is not in leader_among", leader);
     }
   }
   for (const CounterValue& value : expect.value()) {

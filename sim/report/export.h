@@ -1,4 +1,4 @@
-// Exports a recorded run in formats that other programs can read. docs/reference/interfaces.md
+// Exports a recorded run in formats that other programs can read. sim/cli/README.md
 // describes the programs and the formats.
 //
 // REQUIRES for all functions: `spec`, `result` and `story` belong to the same run.

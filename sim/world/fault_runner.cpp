@@ -305,7 +305,7 @@ void FaultRunner::stop() {
   stopped_ = true;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     FaultState& state = fault_states_[position];
-    if (state.armed) cancel_fault(position, "before the safety phase ended");
+    if (state.armed) cancel_fault(position, "before healing");
     const bool waits = state.begun && traits_of(env_.plan[position].kind()).waits_for_call;
     if (waits && !state.hit) ++no_effect_count_;
     if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/plan/risks.h"
 #include "sim/world/fault_runner.h"
 
 namespace tally::sim {
@@ -68,12 +69,14 @@ std::string FaultRunner::step_text(size_t position) const {
   if (!state.passage || !state.subject) return {};
   const std::string& name = steps_.name(state.passage->step);
   const uint32_t node = *state.subject + 1;
-  if (const int64_t after_ms = env_.plan[position].trigger().after_ms(); after_ms > 0)
-    return fmt::format(", {} ms after n{}'s step '{}'", after_ms, node, name);
+  const int64_t after_ms = env_.plan[position].trigger().after_ms();
+  const std::string delay = after_ms > 0 ? fmt::format("{} ms", after_ms) : "right";
+  if (const Risk* risk = find_risk(name))
+    return fmt::format(", {} after {} on n{}", delay, risk->text, node);
+  if (after_ms > 0 || state.passage->type == StepType::kReport)
+    return fmt::format(", {} after n{}'s step '{}'", delay, node, name);
   if (state.passage->type == StepType::kSocket)
     return fmt::format(", before n{}'s step '{}'", node, name);
-  if (state.passage->type == StepType::kReport || state.passage->type == StepType::kRisk)
-    return fmt::format(", right after n{}'s step '{}'", node, name);
   const std::string& last = steps_.name(state.passage->after);
   if (last.empty()) return fmt::format(", at n{}'s first step '{}'", node, name);
   return env_.hosts[*state.subject]->can_wait_at_step()

@@ -171,7 +171,7 @@ class LifeTest(ClusterTest):
         cluster = (nodes(probe="test ! -e away") + WAITING + SOON
                    + f'action {{ name: "a" {sh("run", "touch away; sleep 1; rm away")} }}')
         trace = self.trace(cluster, fault("ACTION", 700, 'action: "a"'))
-        self.assertLess(time_of("liveness phase", trace), time_of("action a succeeds", trace))
+        self.assertLess(time_of("healing: ", trace), time_of("action a succeeds", trace))
         self.assertNotIn("the probe exits", trace)
 
     def test_an_upgrade_restarts_one_node_at_a_time(self):

@@ -90,7 +90,7 @@ class StrategiesTest(ToyTest):
         self.assertRegex(
             self.sim("run", "--cluster", "cluster.txtpb", "--trace", "text", "--scenario",
                      self.story(operations("write k0 1") + plan), codes=(0, 1)),
-            r"kill .* \(n1\), right after n2's step 'risk early answer'")
+            r"kill .* \(n1\), right after an answer before a majority has synced on n2")
 
     def test_the_power_fails_after_clients_have_read_inherited_data(self):
         plan = operations("write k0 1") + at_step("KILL", 'name: "sync log"')

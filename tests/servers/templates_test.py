@@ -38,7 +38,7 @@ class TemplateTest(ProjectTest):
                 continue
             is_last = name in ("eventually_a", "finally_a")
             self.assertEqual(name.startswith("first"), not starts)
-            self.assertEqual(is_last, "liveness phase begins" in before)
+            self.assertEqual(is_last, "healing: " in before)
             self.assertFalse(name == "finally_a" and has_killed)
             beside = ({"anytime_a", name} if "parallel" in name else {"anytime_a"}
                       if "driver" in name else set(KINDS[2:6]) if "anytime" in name else set())

@@ -253,7 +253,7 @@ const ErrorCase kErrorCases[] = {
     {"fault { kind: CRASH target { node: 1 } trigger { at_ms: 5 from_ms: 7 } }", "from_ms"},
     {"fault { kind: CRASH target { node: 1 } sent_arrive: true trigger { at_ms: 5 } }",
      "has sent_arrive"},
-    {"fault { kind: CRASH target { node: 1 } trigger { at_ms: 10000 } }", "safety phase"},
+    {"fault { kind: CRASH target { node: 1 } trigger { at_ms: 10000 } }", "before healing"},
     {"fault { kind: CRASH target { node: 1 } trigger { at_ms: 5 } duration_ms: -1 }",
      "duration_ms within 0 .."},
     {"fault { kind: CRASH target { node: 1 } trigger { at_ms: 5 } clients: true }", "clients"},

@@ -360,7 +360,7 @@ TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   ASSERT_TRUE(result.violation.has_value());
   EXPECT_EQ(result.violation->oracle, Oracle::kLiveness);
   const std::string text = unwrapped_story(explain_text(spec, result, world.story(), 200));
-  expect_contains_all(text, {"the liveness phase begins", "asks for pre-votes for term 1",
+  expect_contains_all(text, {"healing: all faults are over", "asks for pre-votes for term 1",
                              "pre-vote for n", "more like those above"});
   EXPECT_EQ(text.find("lines in between"), std::string::npos) << "few enough lines\n" << text;
   EXPECT_NE(explain_text(spec, result, world.story(), 20).find("lines in between"),

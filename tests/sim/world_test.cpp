@@ -410,7 +410,7 @@ TEST(Vacuity, ARunWithoutClientsIsVacuous) {
 TEST(Vacuity, ARunThatCommitsNothingIsVacuous) {
   const RunResult result = run(short_spec("params { duration_ms: 100 }"));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
-  EXPECT_EQ(result.reason, "nothing was committed in the safety phase");
+  EXPECT_EQ(result.reason, "nothing was committed before healing");
 }
 
 TEST(Vacuity, ARunThatCommitsNothingIsExtendedButNotForever) {
@@ -419,7 +419,7 @@ TEST(Vacuity, ARunThatCommitsNothingIsExtendedButNotForever) {
   // The simulator extends a run in which nothing was committed. Here, all nodes are down from the
   // start, so even the extended run commits nothing.
   const RunResult result = run(short_spec(calm + "fault { kind: CRASH_ALL trigger { at_ms: 0 } }"));
-  EXPECT_EQ(result.reason, "nothing was committed in the safety phase");
+  EXPECT_EQ(result.reason, "nothing was committed before healing");
 }
 
 TEST(Vacuity, ARunInWhichNoPlannedFaultFiresIsVacuous) {
@@ -1152,7 +1152,7 @@ TEST(Liveness, SilentEndKeepsClientsAwayUntilTheNodesConverge) {
       &result);
   expect_ok(result);
   const size_t phase =
-      trace.find("begins with the healed nodes n1, n2, n3; they must reach the same state");
+      trace.find("all faults are over for n1, n2, n3; they must reach the same state");
   const size_t equal =
       trace.find("the healed nodes have the same state; clients can reach them again");
   const size_t serve = trace.find("the healed nodes answered the test command");
@@ -1165,7 +1165,7 @@ TEST(Liveness, SilentEndKeepsClientsAwayUntilTheNodesConverge) {
 TEST(Liveness, TheHealedNodesServeWhileTheRestIsFrozen) {
   const std::string trace = run_and_trace(short_spec(
       "healed: 1 healed: 3 " + fault("kind: PARTITION target { node: 1 }", "at_ms: 600")));
-  const size_t phase = trace.find("begins with the healed nodes n1, n3");
+  const size_t phase = trace.find("all faults are over for n1, n3");
   ASSERT_NE(phase, std::string::npos);
   EXPECT_FALSE(contains(trace.substr(phase), "ms  n2 "));
   EXPECT_TRUE(contains(trace.substr(phase), "the healed nodes answered the test command"));

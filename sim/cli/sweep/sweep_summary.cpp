@@ -163,10 +163,10 @@ std::string verdicts_text(const sim::SweepRecord& record, bool always_shows_unsu
 std::string checks_text(const sim::SweepRecord& record) {
   std::string text;
   if (record.answer_count > 0) {
-    text = fmt::format(
-        "{} {} checked for safety; {} of them, in the last phase, also had to succeed\n",
-        counted(record.answer_count, "answer"), record.answer_count == 1 ? "was" : "were",
-        with_commas(record.judged_answer_count));
+    text = fmt::format("{} {} checked; {} came after the recovery, when no request may fail\n",
+                       counted(record.answer_count, "answer"),
+                       record.answer_count == 1 ? "was" : "were",
+                       with_commas(record.judged_answer_count));
   }
   for (const auto& [known, count] : record.known) {
     text += count > 0 ? fmt::format("known, {}: {}\n", counted(count, "time"), printable(known))

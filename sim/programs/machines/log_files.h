@@ -1,5 +1,5 @@
 // LogFiles tells a server's log files from its data files, which may be text too, and be named
-// "log". docs/checkers/crashes.md has the rules.
+// "log". sim/programs/findings/README.md has the rules.
 #pragma once
 
 #include <cstdint>

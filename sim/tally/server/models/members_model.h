@@ -1,5 +1,5 @@
 // What `tallyctl members` must print about a calm group whose members all run. This is written from
-// docs/counter/operations.md and docs/reference/interfaces.md, and shares no code with tallyctl.
+// docs/counter/operations.md and tools/tallyctl/README.md, and shares no code with tallyctl.
 #pragma once
 
 #include <cstdint>

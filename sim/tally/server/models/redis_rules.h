@@ -1,5 +1,5 @@
 // One rule for each command of the Redis port, written from docs/counter/redis.md,
-// docs/counter/redis.md#quotas-and-rate-limits and Redis's manual. RedisGenerator draws commands from these rules, and
+// core/counter/README.md and Redis's manual. RedisGenerator draws commands from these rules, and
 // RedisModel judges the replies.
 #pragma once
 
