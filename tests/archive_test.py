@@ -70,6 +70,7 @@ class Archive(unittest.TestCase):
         links = [page.parent / target for page in self.unpacked.glob("**/*.md")
                  for target in re.findall(r"\]\(([^\s()#:]+)[#)]", page.read_text("utf-8"))]
         self.assertIn(self.unpacked / "docs/guides/servers.md", links)
+        self.assertTrue((self.unpacked / "sim/cli/README.md").exists())
         self.assertEqual([link for link in links if not link.exists()], [])
 
     @testing.needs("dpkg-query")

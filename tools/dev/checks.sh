@@ -181,9 +181,9 @@ lint_workflow() {
     need_conda actionlint actionlint
   fi
   if command -v actionlint >/dev/null; then
-    actionlint examples/ci/tally.yml
+    actionlint examples/ci/tally.yml examples/ci/shards.yml
   else
-    step "NOT CHECKED: examples/ci/tally.yml, because neither actionlint nor micromamba is there"
+    step "NOT CHECKED: the workflows in examples/ci, because neither actionlint nor micromamba is there"
   fi
 }
 
