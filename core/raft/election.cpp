@@ -260,6 +260,7 @@ void Raft::become_leader() {
   leader_ = config_.id;
   votes_.clear();
   pre_votes_.clear();
+  quick_elections_left_ = 0;
   leadership_.emplace();
   leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());

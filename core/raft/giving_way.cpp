@@ -22,6 +22,10 @@ constexpr int kStarvedTimeouts = 2;
 constexpr int kStalledTimeouts = 3;
 // For this many election timeouts, a node that has given way lets the others lead.
 constexpr int kStandBackTimeouts = 60;
+// If it has won again all the same, it waits this many more before it campaigns. On a slow link,
+// the heartbeats of its short term may still arrive, and keep a follower from voting for another
+// node.
+constexpr int kSecondChanceTimeouts = 6;
 // A follower doubts its leader after this many tests without any answer, about a timeout apart.
 // Slow disks cannot explain that, because the answer to a test needs no disk.
 constexpr uint64_t kUnansweredTests = 3;
@@ -31,8 +35,10 @@ constexpr uint64_t kUnansweredTests = 3;
 // Steps down because of a fault of this node, or of its links.
 void Raft::give_way(NoteKind why) {
   note(why, kNoNode, term().value());
+  const bool has_won_again = now_ < stands_back_until_;
   stand_back();
   become_follower(term(), kNoNode);
+  if (has_won_again) election_deadline_ += kSecondChanceTimeouts * config_.election_timeout_min;
 }
 
 // A former leader has the longest log, so it would otherwise be the likeliest to win again.

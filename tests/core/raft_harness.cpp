@@ -207,7 +207,12 @@ void RaftCluster::advance_all(Duration duration) {
 
 void RaftCluster::timeout(NodeNumber number) {
   Node& node = find(number);
-  if (node.raft != nullptr) advance(number, node.deadline - node.clock);
+  // A test of the leader is not the timeout that the caller means.
+  for (bool is_early = true; is_early && node.raft != nullptr;) {
+    output_.must_test_leader = false;
+    advance(number, node.deadline - node.clock);
+    is_early = output_.must_test_leader;
+  }
 }
 
 void RaftCluster::expire_leader_contact(NodeNumber number) {
@@ -339,6 +344,15 @@ void RaftCluster::step(NodeNumber number, std::vector<Input> inputs) {
   Node& node = find(number);
   CHECK(node.raft != nullptr, "n{} is down", number);
   step_once(node, std::move(inputs));
+  if (node.raft != nullptr && output_.must_test_leader) {
+    // The harness has no requests. A leader that can be reached answers the test at once.
+    const NodeId leader = node.raft->leader();
+    if (is_up(leader.value()) && !is_cut(node.id, leader) && !is_cut(leader, node.id)) {
+      const Output before = output_;
+      step_once(node, {LeaderAnswered{}});
+      output_ = before;
+    }
+  }
   while (node.sync_at_once && !node.writes.empty() && node.raft != nullptr) {
     const Output before = output_;
     const uint64_t synced = finish_writes(node, SIZE_MAX);

@@ -808,7 +808,10 @@ TEST_F(RaftPaper, AReadIsNotConfirmedByHeartbeatsOfAnEarlierTerm) {
   // Keep a copy of a heartbeat from term 1.
   const auto late = newest_in_flight<AppendRequest>(three, 1, 2);
   three.deliver_all();
+  three.isolate(1);
   three.elect(2);
+  three.heal();
+  three.run(200ms);
   three.elect(1);
   // Node 1 is the leader again, in term 3. Only now does its heartbeat from term 1 reach node 2.
   send(three, 1, 2, late);

@@ -197,6 +197,11 @@ class RandomCluster {
     cluster_.run(24s);
     if (!cluster_.violation().empty()) return cluster_.violation();
     if (!is_all_committed()) return "no leader long after all is well again";
+    // A leader that has given way earlier hands over to the first node that regains its priority.
+    for (int waited = 0; does_a_node_stand_back(); ++waited) {
+      if (waited == 60) return "a node stands back for ever";
+      cluster_.run(1s);
+    }
     const NodeNumber leader = cluster_.leader();
     const uint64_t term = cluster_.term(leader);
     const uint64_t read = cluster_.read(leader);
@@ -230,6 +235,13 @@ class RandomCluster {
   bool is_all_committed() const {
     const NodeNumber leader = cluster_.leader();
     return leader != 0 && cluster_.commit_index(leader) == cluster_.log_terms(leader).size();
+  }
+
+  bool does_a_node_stand_back() const {
+    for (NodeNumber i = 1; i <= cluster_.node_count(); ++i) {
+      if (cluster_.raft(i).priority() == 0) return true;
+    }
+    return false;
   }
 
   // Handles the network actions, such as delivering or dropping a message. Returns false if
