@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -36,6 +37,13 @@ std::string values_text(const RunResult& result) {
   return count > kShownMax ? fmt::format("{} and {} more", text, count - kShownMax) : text;
 }
 
+std::optional<Duration> time_without_service(const RunResult& result, const Chronicle& chronicle) {
+  if (result.longest_without_service > Duration(0)) return result.longest_without_service;
+  const std::vector<Story::Request> requests = requests_of(result, chronicle);
+  if (requests.empty()) return std::nullopt;
+  return longest_time_without_service(requests, VirtualTime(result.sim_time));
+}
+
 }  // namespace
 
 std::string span_text(Duration span) {
@@ -56,10 +64,8 @@ std::string service_text(const RunSpec& spec, const RunResult& result, const Chr
   if (result.is_ok() && spec.subject.source.empty() && !result.history.empty())
     text += result.ops.ok == result.ops.total() ? ", linearizable" : "; linearizable";
   std::string rest = values_text(result);
-  if (const auto requests = requests_of(result, chronicle); !requests.empty()) {
-    const Duration longest = longest_time_without_service(requests, VirtualTime(result.sim_time));
-    add_to_list(rest, "; ", "longest time without service " + span_text(longest));
-  }
+  if (const auto longest = time_without_service(result, chronicle))
+    add_to_list(rest, "; ", "longest time without service " + span_text(*longest));
   constexpr std::string_view kLabel = "clients: ";
   if (!rest.empty() && kLabel.size() + text.size() + 2 + rest.size() > kColumnCountMax)
     return wrapped(kLabel, text) + wrapped(std::string(kLabel.size(), ' '), rest);

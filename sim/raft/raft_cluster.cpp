@@ -256,9 +256,7 @@ void RaftCluster::finish(Digest& digest) {
   }
   run_.result.member_changes = oracles().member_changes();
   if (!promises_service()) return;
-  const History& history = run_.result.history;
-  run_.result.longest_without_service = longest_time_without_service(
-      history.empty() ? requests_of(run_.workload) : requests_in(history), now());
+  run_.result.longest_without_service = longest_time_without_service(sim_clients_->waits());
 }
 
 // Decides whether the run has passed. The clients must have received correct answers, and the run

@@ -332,11 +332,20 @@ void SimClients::on_connection_ended(uint32_t client, NodeId node, bool maybe_ar
 
 void SimClients::end_operation(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at,
                                OperationResult result) {
+  note_wait(clients_[client].lanes[lane], result.status);
   schedule_.end(clients_[client].lanes[lane], sent_at, std::move(result));
 }
 
 void SimClients::leave_open(uint32_t client, uint64_t lane, std::optional<VirtualTime> sent_at) {
+  note_wait(clients_[client].lanes[lane], Operation::Status::kUnknown);
   schedule_.leave_open(clients_[client].lanes[lane], sent_at);
+}
+
+void SimClients::note_wait(const Lane& lane, Operation::Status status) {
+  waits_.push_back({.is_read = lane.operation.get(),
+                    .status = status,
+                    .begin = lane.began_at,
+                    .end = queue_.now()});
 }
 
 void SimClients::probe(Duration limit, std::vector<NodeId> nodes) {
@@ -361,6 +370,7 @@ void SimClients::begin_probe() {
   lane.operation.Clear();
   workload_.choose_probe(lane.operation);
   lane.is_in_flight = true;
+  lane.began_at = queue_.now();
   client.client->start(now(), 0, build_request(client, lane));
 }
 
@@ -395,6 +405,7 @@ void SimClients::ask_in_last_round() {
   ++lane.id.sequence;
   lane.operation.Clear();
   lane.is_in_flight = true;
+  lane.began_at = queue_.now();
   service_.on_begin(client_count() - 1, kLastRoundLane, last_round_.back().is_read,
                     /*may_fail=*/false);
   if (last_round_.back().is_read) {
@@ -554,6 +565,7 @@ void SimClients::flush(uint32_t number) {
       if (ask_outcome(done, client, lane)) continue;
       service_.on_end(number, done.operation_id, done.outcome, done.reason);
       const Operation::Status status = record(done, lane);
+      note_wait(lane, status);
       if (number + 1 == clients_.size() && done.operation_id == kLastRoundLane) {
         // These answers do not count, because they say nothing about the faults.
         last_round_.pop_back();
@@ -647,6 +659,7 @@ void SimClients::finish() {
                                               ? lane.originally_sent_at
                                               : client.client->first_sent_at(operation_id);
       lane.is_in_flight = false;
+      note_wait(lane, Operation::Status::kUnknown);
       // If the client never sent a request for this operation, the operation cannot have had an
       // effect, and need not be recorded.
       if (!sent_at || opens_session(lane)) continue;

@@ -17,6 +17,7 @@
 #include "sim/plan/scenario.pb.h"
 #include "sim/raft/raft_oracles.h"
 #include "sim/raft/service_oracle.h"
+#include "sim/workload/service_time.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/sim_network.h"
@@ -105,6 +106,9 @@ class SimClients {
   // Call this after the run. Operations that have no answer yet are recorded with an unknown
   // outcome.
   void finish();
+  // Unlike the history, these include the time for opening a connection or a session, and the
+  // operations that never got so far.
+  const std::vector<ClientWait>& waits() const { return waits_; }
 
   // The number of clients, including the prober.
   uint32_t client_count() const { return static_cast<uint32_t>(clients_.size()); }
@@ -189,6 +193,7 @@ class SimClients {
   bool ask_outcome(const Client::Done& done, SimClient& client, Lane& lane);
   static Operation::Status status_of(const Client::Done& done);
   Operation::Status record(Client::Done& done, Lane& lane);
+  void note_wait(const Lane& lane, Operation::Status status);
   Endpoint endpoint(uint32_t client) const { return kFirstClient + client; }
 
   // ---- sim_clients_stray.cpp
@@ -218,6 +223,7 @@ class SimClients {
   std::vector<Question> last_round_;
   bool is_service_due_ = false;
   ServiceOracle service_;
+  std::vector<ClientWait> waits_;
   uint64_t ask_count_ = 0;
 };
 

@@ -28,32 +28,30 @@ Story::Request as_request(const Operation& operation) {
           .answer = std::move(answer)};
 }
 
-Duration longest_wait(const std::vector<Story::Request>& requests, bool of_reads, VirtualTime end) {
+Duration longest_wait(const std::vector<ClientWait>& waits, bool of_reads) {
   enum Change : uint8_t { kBegins, kIsServed, kFails };
-  std::vector<std::pair<int64_t, Change>> changes;
-  const int64_t end_ns = end.time_since_epoch().count();
-  for (const Story::Request& request : requests) {
-    if (request.is_read != of_reads) continue;
+  std::vector<std::pair<VirtualTime, Change>> changes;
+  for (const ClientWait& wait : waits) {
+    if (wait.is_read != of_reads) continue;
     const bool is_served =
-        request.status == Operation::Status::kOk || request.status == Operation::Status::kRejected;
-    changes.emplace_back(request.begin_ns, kBegins);
-    changes.emplace_back(std::max(request.begin_ns, request.end_ns.value_or(end_ns)),
-                         is_served ? kIsServed : kFails);
+        wait.status == Operation::Status::kOk || wait.status == Operation::Status::kRejected;
+    changes.emplace_back(wait.begin, kBegins);
+    changes.emplace_back(std::max(wait.begin, wait.end), is_served ? kIsServed : kFails);
   }
   std::ranges::sort(changes);
   int64_t waiting_count = 0;
-  int64_t previous_ns = 0;
-  int64_t unserved_ns = 0;
-  int64_t longest_ns = 0;
-  for (const auto& [at_ns, change] : changes) {
-    if (waiting_count > 0) unserved_ns += at_ns - previous_ns;
-    previous_ns = at_ns;
-    longest_ns = std::max(longest_ns, unserved_ns);
-    if (change == kIsServed) unserved_ns = 0;
+  VirtualTime previous{};
+  Duration unserved{0};
+  Duration longest{0};
+  for (const auto& [at, change] : changes) {
+    if (waiting_count > 0) unserved += at - previous;
+    previous = at;
+    longest = std::max(longest, unserved);
+    if (change == kIsServed) unserved = Duration(0);
     waiting_count += change == kBegins ? 1 : -1;
     CHECK(waiting_count >= 0, "a request ends before it begins");
   }
-  return Duration(longest_ns);
+  return longest;
 }
 
 }  // namespace
@@ -66,10 +64,20 @@ std::vector<Story::Request> requests_in(const History& history) {
 }
 
 // A leader that commits nothing may still answer reads.
+Duration longest_time_without_service(const std::vector<ClientWait>& waits) {
+  return std::max(longest_wait(waits, /*of_reads=*/false), longest_wait(waits, /*of_reads=*/true));
+}
+
 Duration longest_time_without_service(const std::vector<Story::Request>& requests,
                                       VirtualTime end) {
-  return std::max(longest_wait(requests, /*of_reads=*/false, end),
-                  longest_wait(requests, /*of_reads=*/true, end));
+  std::vector<ClientWait> waits;
+  for (const Story::Request& request : requests) {
+    waits.push_back({.is_read = request.is_read,
+                     .status = request.status,
+                     .begin = VirtualTime(Duration(request.begin_ns)),
+                     .end = request.end_ns ? VirtualTime(Duration(*request.end_ns)) : end});
+  }
+  return longest_time_without_service(waits);
 }
 
 }  // namespace tally::sim

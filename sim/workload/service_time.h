@@ -10,9 +10,18 @@ namespace tally::sim {
 
 std::vector<Story::Request> requests_in(const History& history);
 
+// The time from the beginning of an operation to its end, or to that of the run.
+struct ClientWait {
+  bool is_read = false;
+  Operation::Status status = Operation::Status::kUnknown;
+  VirtualTime begin;
+  VirtualTime end;
+};
+
 // Returns the longest time for which writes have waited between two answers to writes, or reads
 // between two answers to reads. An error is no answer, but a refusal by the state machine is. Time
 // in which no such request waits does not count.
+Duration longest_time_without_service(const std::vector<ClientWait>& waits);
 Duration longest_time_without_service(const std::vector<Story::Request>& requests, VirtualTime end);
 
 }  // namespace tally::sim

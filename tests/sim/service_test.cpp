@@ -101,6 +101,16 @@ TEST(HealthyMajority, NeedsWorkingDisksAndLinksAmongItsNodes) {
   }
 }
 
+// The client's increment is not sent before it has a session.
+TEST(HealthyMajority, TheWaitForASessionIsTimeWithoutService) {
+  const RunResult result = passing_run(
+      R"(params { duration_ms: 5000 workload { clients: 1 operation_timeout_ms: 10000 } }
+         fault { kind: KILL trigger { at_ms: 1000 } target { node: 1 } duration_ms: 3000 }
+         fault { kind: KILL trigger { at_ms: 1000 } target { node: 2 } duration_ms: 3000 }
+         operation { client: 0 at_us: 1500000 counter: "c" add: 1 })");
+  EXPECT_GT(result.longest_without_service, ms(2500));
+}
+
 TEST(HealthyMajority, ServesWithinTenTimeoutsWhateverTheLeaderSuffers) {
   for (const char* fault :
        {"PARTITION", "ONE_WAY", "DISK_STALL", "PAUSE", "SLOW_DISK factor: 1000",
