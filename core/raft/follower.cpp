@@ -52,7 +52,8 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
     return;
   }
   if (disk_full_) drop_new_entries(from, request);
-  const LogIndex verified = prev + request.entries.size();
+  // If the answer to a snapshot was lost, the leader would otherwise send all its entries again.
+  const LogIndex verified = std::max(prev + request.entries.size(), log_.base_index());
   const LogIndex leader_commit = request.commit_index;
   if (append_entries(request)) {
     note(NoteKind::entries_appended, from, next_persist_.first_index.value(),

@@ -36,6 +36,7 @@ constexpr uint64_t kUnansweredTests = 3;
 void Raft::give_way(NoteKind why) {
   note(why, kNoNode, term().value());
   const bool has_won_again = now_ < stands_back_until_;
+  stalled_at_ = commit_index_;
   stand_back();
   become_follower(term(), kNoNode);
   if (has_won_again) election_deadline_ += kSecondChanceTimeouts * config_.election_timeout_min;
@@ -73,6 +74,9 @@ bool Raft::holds_up_others() const {
     const bool answers = now_ - progress.heard_at < leadership_->answers.limit();
     const bool is_busy = answers && progress.match_index < awaited && !is_starved(progress);
     const bool is_unfit = answers && (progress.full || progress.repair != 0);
+    // Each new leader begins the snapshot again. The others have had their chance, so the silent
+    // ones are probably down, and only this follower can complete a quorum.
+    if (is_busy && progress.state == Progress::State::kSnapshot && is_still_stalled()) return false;
     waits_for_disks |= is_busy;
     if (!is_busy && !is_unfit) maybe_fit.push_back(progress.id);
   }

@@ -980,6 +980,9 @@ Time Raft::quorum_contact_at() const {
 // (thesis §6.2). Its clients then look for another leader.
 void Raft::check_quorum_contact() {
   if (now_ - quorum_contact_at() < leadership_->answers.limit()) return;
+  // Votes reach this node, but the answers to its appends do not.
+  if (is_still_stalled()) return give_way(NoteKind::stepped_down_no_quorum);
+  stalled_at_ = commit_index_;
   note(NoteKind::stepped_down_no_quorum, kNoNode, term().value());
   become_follower(term(), kNoNode);
 }

@@ -576,6 +576,8 @@ class Raft {
   // ---- Replacing a leader that cannot serve, defined in giving_way.cpp
   void give_way(NoteKind why);
   bool lets_others_go_first() const { return disk_full_ || now_ < stands_back_until_; }
+  // True if nothing has been committed since then, under any leader.
+  bool is_still_stalled() const { return stalled_at_ == commit_index_; }
   bool is_starved(const Progress& progress) const;
   bool holds_up_others() const;
   void stand_back();
@@ -706,6 +708,8 @@ class Raft {
   // After give_way(), this node has the lowest priority and the longest election timeouts until
   // this time.
   Time stands_back_until_ = Time::min();
+  // The commit index at which this node last stepped down because it could not go on.
+  std::optional<LogIndex> stalled_at_;
 
   // The changes that Raft has not yet asked the caller to write to disk. `hard_state` starts as
   // true, to save the term and vote again at startup. The previous process may have written them
