@@ -724,20 +724,26 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     sent = true;
   }
   if (progress.next_index > log_.last_index()) progress.entries_due_at = kNever;
-  if (!heartbeat_due) return;
-  // True if we sent entries so recently that they may not have reached the follower yet. In that
-  // case, the heartbeat must not ask "do you have these entries?". It could arrive before them, and
-  // the follower would say no although nothing was lost.
-  const bool sent_recently =
-      !progress.inflight.empty() && now_ - progress.appended_at < config_.heartbeat_interval;
-  // To detect lost messages, the heartbeat names an entry that the follower should have by now. The
-  // follower refuses the heartbeat if that entry is missing. A leader that cannot commit must learn
-  // whether its entries arrive, even while it sends more.
-  const LogIndex heartbeat_prev_index = !sent_recently        ? progress.next_index - 1
-                                        : is_commit_overdue() ? progress.inflight.front()
-                                                              : progress.match_index;
-  // The heartbeat has no entries, so the follower can answer without waiting for its disk.
-  send_append(progress, std::max(heartbeat_prev_index, log_.base_index()), /*with_entries=*/false);
+  if (heartbeat_due) send_heartbeat(progress);
+}
+
+// A heartbeat has no entries, so the follower can answer without waiting for its disk. It names an
+// entry that the follower must have, and the follower refuses it if that entry is missing.
+// REQUIRES: the state kPipeline.
+void Raft::send_heartbeat(Progress& progress) {
+  const auto ask_for = [&](LogIndex index) {
+    send_append(progress, std::max(index, log_.base_index()), /*with_entries=*/false);
+  };
+  if (progress.inflight.empty()) return ask_for(progress.next_index - 1);
+  // A heartbeat may overtake entries. If it asked for them, the follower would refuse, and the
+  // leader would send them again, on a link that is too slow for them already.
+  ask_for(progress.match_index);
+  // So a second one, which waits in line, finds out whether entries were lost. A leader that cannot
+  // commit must learn that even while it sends more.
+  const bool sent_recently = now_ - progress.appended_at < config_.heartbeat_interval;
+  if (sent_recently && !is_commit_overdue()) return;
+  ask_for(sent_recently ? progress.inflight.front() : progress.next_index - 1);
+  out_->send_now.back().follows_entries = true;
 }
 
 // Returns true if the leader should wait before sending new entries to this follower. Sending many

@@ -639,6 +639,7 @@ class Raft {
   void append_to_log(EntryType type, Bytes data);
   void replicate();
   void replicate_to(Progress& progress, bool heartbeat_due);
+  void send_heartbeat(Progress& progress);
   bool should_defer_entries(Progress& progress, bool heartbeat_due);
   void send_append(Progress& progress, LogIndex prev, bool with_entries);
   void send_snapshot_piece(Progress& progress);

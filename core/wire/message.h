@@ -419,6 +419,8 @@ struct Envelope {
   Endpoint from;
   Endpoint to;
   Message message;
+  // A hint for the network, which is not sent: the message should not overtake earlier entries.
+  bool follows_entries = false;
 };
 
 }  // namespace tally

@@ -459,7 +459,8 @@ std::string warnings_text(const net::Status& status) {
   if (!status.repairing()) return text;
   const std::string until =
       status.repair_index() == 0
-          ? "the repair is waiting for a leader and enough undamaged voters"
+          ? fmt::format("the repair is waiting for {}enough undamaged voters",
+                        status.leader() == 0 ? "a leader and " : "")
           : fmt::format("the repair will be complete when the node has entry {}",
                         status.repair_index());
   return text +

@@ -117,7 +117,7 @@ std::string Readiness::problem(const net::Status& status) const {
   }
   const auto commits = commits_.find(NodeId(status.leader()));
   if (commits != commits_.end() && status.applied_index() < commits->second.due.value()) {
-    return fmt::format("the node is catching up: it has applied {} of {} log entries",
+    return fmt::format("the node is behind: it has applied {} of {} log entries",
                        status.applied_index(), commits->second.next.value());
   }
   if (status.doubts_leader()) {

@@ -122,7 +122,8 @@ void PeerLinks::send(const Envelope& envelope) {
   // The receiver has left the group, or is so new that we do not know it yet. Dropping the message
   // is safe, because Raft retries.
   if (peer == nullptr) return;
-  Link& link = peer->lanes[is_bulk(envelope.message) ? kBulk : kControl];
+  const bool takes_bulk_lane = is_bulk(envelope.message) || envelope.follows_entries;
+  Link& link = peer->lanes[takes_bulk_lane ? kBulk : kControl];
   // Each peer has one connection for heartbeats and one for data. Require both, so that a leader
   // does not seem healthy while it cannot send data.
   const bool ready = peer->lanes[kControl].ready && peer->lanes[kBulk].ready;

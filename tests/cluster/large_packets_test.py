@@ -2,8 +2,10 @@
 """Tests real nodes behind a switch port that passes heartbeats, but no large packets."""
 
 import contextlib
+import re
 import socket
 import threading
+import time
 import urllib.error
 import urllib.request
 
@@ -19,6 +21,7 @@ class NarrowCluster(Cluster):
     def __init__(self, nodes):
         super().__init__(testing.BIN, nodes=nodes, proxied=True, redis=True, flags=SMALL_FILES)
         self.narrow = set()
+        self.large_write_delay = 0
         self.sockets = []
 
     def start_proxy(self):
@@ -46,6 +49,8 @@ class NarrowCluster(Cluster):
             while data := source.recv(65536):
                 if len(data) > MTU and link in self.narrow:
                     return
+                if len(data) > MTU:
+                    time.sleep(self.large_write_delay)
                 sink.sendall(data)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)
@@ -70,6 +75,12 @@ class NarrowCluster(Cluster):
         except urllib.error.HTTPError as error:
             with error:
                 return error.read().decode()
+
+    def probe_count(self, node):
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.metrics_ports[node]}/metrics",
+                                    timeout=10) as answer:
+            found = re.search(r'note="probing"} (\d+)', answer.read().decode())
+        return int(found[1]) if found else 0
 
     def stall_leader(self):
         self.wait_leader()
@@ -141,6 +152,18 @@ def test_status_fails_if_the_only_follower_gets_no_answers():
         status = cluster.ctl("status", code=None)
         expect(status.returncode != 0 and "too few voters get answers" in status.stderr,
                status.stderr)
+
+
+def test_entries_that_heartbeats_overtake_are_not_sent_again():
+    with NarrowCluster(2) as cluster:
+        leader = cluster.wait_leader()
+        cluster.ctl("inc", "hits")
+        cluster.wait_equal()
+        probes_before = cluster.probe_count(leader)
+        cluster.large_write_delay = 0.4
+        cluster.send_large_write(leader)
+        wait_for(lambda: cluster.ctl("get", f"{0:0200}").stdout == "1\n", "the write is committed")
+        expect(cluster.probe_count(leader) == probes_before, "no entry was taken for lost")
 
 
 if __name__ == "__main__":
