@@ -60,6 +60,14 @@ bool Raft::is_starved(const Progress& progress) const {
          now_ - progress.fed_at >= kStarvedTimeouts * timeout;
 }
 
+// Unlike a follower with a hanging disk, such a follower catches up in the end.
+// REQUIRES: !is_starved(progress)
+bool Raft::gains_ground(const Progress& progress) const {
+  return progress.state == Progress::State::kSnapshot ||
+         (progress.match_index > LogIndex(0) &&
+          now_ - progress.match_advanced_at < kStalledTimeouts * round_timeout());
+}
+
 // Returns true if this leader has long committed nothing, and the others might do better. They
 // would not if they need a follower that is full, damaged, or busy with entries that it has got.
 bool Raft::holds_up_others() const {
@@ -74,9 +82,9 @@ bool Raft::holds_up_others() const {
     const bool answers = now_ - progress.heard_at < leadership_->answers.limit();
     const bool is_busy = answers && progress.match_index < awaited && !is_starved(progress);
     const bool is_unfit = answers && (progress.full || progress.repair != 0);
-    // Each new leader begins the snapshot again. The others have had their chance, so the silent
+    // A new leader may begin with a snapshot again. The others have had their chance, so the silent
     // ones are probably down, and only this follower can complete a quorum.
-    if (is_busy && progress.state == Progress::State::kSnapshot && is_still_stalled()) return false;
+    if (is_busy && is_still_stalled() && gains_ground(progress)) return false;
     waits_for_disks |= is_busy;
     if (!is_busy && !is_unfit) maybe_fit.push_back(progress.id);
   }

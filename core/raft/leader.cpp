@@ -623,7 +623,7 @@ bool Raft::is_sending_snapshot() const {
 bool Raft::is_catching_up(const Progress& progress) const {
   return progress.needed_snapshot && progress.has_answered &&
          progress.gone_at < progress.contact_at &&
-         now_ - progress.contact_at < kCatchUpPatienceTimeouts * leadership_->answers.limit();
+         now_ - progress.heard_at < kCatchUpPatienceTimeouts * leadership_->answers.limit();
 }
 
 LogIndex Raft::catch_up_index() const {

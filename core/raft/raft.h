@@ -579,6 +579,7 @@ class Raft {
   // True if nothing has been committed since then, under any leader.
   bool is_still_stalled() const { return stalled_at_ == commit_index_; }
   bool is_starved(const Progress& progress) const;
+  bool gains_ground(const Progress& progress) const;
   bool holds_up_others() const;
   void stand_back();
   void await_answer();
