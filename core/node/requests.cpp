@@ -25,9 +25,9 @@ constexpr int kNoMajorityTimeouts = 5;
 // The request that tests the link to the leader is too large even for a jumbo frame.
 constexpr size_t kTestBytes = 10'000;
 
-// Tells the answer to a request for a read index from that to a forwarded request, even after this
-// node has given up on the request.
-bool is_context_of_reads(uint64_t context) { return context % 2 == 1; }
+// Only the context of reads has this bit. So an answer shows whether it is for a read index, even
+// after this node has given up on the request.
+constexpr uint64_t kReadsBit = uint64_t{1} << 63;
 
 // Returns the range of all requests in `waiting` whose `context` field has the given value. There
 // may be several, or none if they were already answered.
@@ -45,10 +45,10 @@ auto find_by_context(std::deque<Waiting>& waiting, uint64_t context) {
 
 Requests::Requests(NodeParts& node)
     : node_(node),
-      // Pick a random first request id between 1 and 2^63 - 1. Id 0 means "no request", and the
+      // Pick a random first request id between 1 and 2^62 - 1. Id 0 means "no request", and the
       // upper limit prevents overflow as ids count up.
       next_context_(
-          draw(node.config.raft.seed, node.config.raft.id.value(), node.config.incarnation) >> 1 |
+          draw(node.config.raft.seed, node.config.raft.id.value(), node.config.incarnation) >> 2 |
           1) {}
 
 void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
@@ -234,10 +234,7 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
     if (!try_answer_stale(read)) answer_refused(client, request.request_id);
     return;
   }
-  if (new_reads_context_ == 0) {
-    if (!is_context_of_reads(next_context_)) ++next_context_;
-    new_reads_context_ = next_context_++;
-  }
+  if (new_reads_context_ == 0) new_reads_context_ = next_context_++ | kReadsBit;
   read.context = new_reads_context_;
   reads_.push_back(std::move(read));
   dummy_read_due_at_ = node_.now + kDummyReadTimeouts * node_.config.raft.election_timeout_min;
@@ -302,7 +299,6 @@ void Requests::propose_commands() {
 void Requests::forward(Endpoint client, ClientRequest&& request) {
   const NodeId leader = node_.raft->leader();
   node_.note(NoteKind::request_forwarded, leader);
-  if (is_context_of_reads(next_context_)) ++next_context_;
   forwards_.push_back({next_context_, client, request.request_id,
                        node_.now + node_.config.request_timeout,
                        is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown});
@@ -326,7 +322,7 @@ void Requests::test_leader() {
 // ignored, because fail_old_leader_requests() has already failed their requests.
 void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
   // Even a late answer ends a doubt. A read index does not, because small messages may still pass.
-  if (!is_context_of_reads(response.request_id) && !is_client(from))
+  if ((response.request_id & kReadsBit) == 0 && !is_client(from))
     node_.inputs.emplace_back(LeaderAnswered{});
   if (response.request_id == 0) return;
   if (from != endpoint_of(leader_)) {

@@ -132,6 +132,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
     become_follower(request.term, kNoNode);
+    leave_time_for_rivals();
   }
   // While a doubted leader keeps appending, every request is out of date when it arrives. So the
   // pre-vote only says that this leader should go, and the logs decide the vote.

@@ -47,6 +47,15 @@ void Raft::stand_back() {
   stands_back_until_ = now_ + kStandBackTimeouts * config_.election_timeout_min;
 }
 
+// The others have won a pre-vote. If they split their votes, they get the next election too, which
+// on slow links takes many timeouts.
+void Raft::leave_time_for_rivals() {
+  if (now_ >= stands_back_until_) return;
+  const Time planned = election_deadline_;
+  reset_election_deadline(2 * election_patience());
+  election_deadline_ = std::max(election_deadline_, planned);
+}
+
 bool Raft::is_commit_overdue() const {
   return is_leader() && now_ - leadership_->commit_awaited_since >= leadership_->answers.limit();
 }

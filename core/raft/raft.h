@@ -582,6 +582,7 @@ class Raft {
   bool gains_ground(const Progress& progress) const;
   bool holds_up_others() const;
   void stand_back();
+  void leave_time_for_rivals();
   void await_answer();
   void trust_leader();
   void test_leader();
