@@ -83,14 +83,17 @@ net::Hello Admission::make_hello(NodeId peer) const {
   hello.set_was_added(file_.was_added());
   hello.set_identity(file_.group_identity());
   hello.set_restored_from(file_.restored_from());
-  const NodeFile::PeerBatchCount receipt = file_.peer_batch_count(file_.peer_directory_id(peer));
-  hello.mutable_receipt()->set_batch(receipt.number);
-  hello.mutable_receipt()->set_proof(receipt.proof);
+  uint64_t peer_directory_id = file_.peer_directory_id(peer);
   for (const Member& member : lists_.own().members) {
+    // The file learns of a new member only when its addition is committed.
+    if (member.id == peer && member.directory_id != 0) peer_directory_id = member.directory_id;
     if (member.id != self.node_id || member.directory_id != self.directory_id) continue;
     hello.set_members_index(lists_.own().index.value());
     hello.set_address(member.address);
   }
+  const NodeFile::PeerBatchCount receipt = file_.peer_batch_count(peer_directory_id);
+  hello.mutable_receipt()->set_batch(receipt.number);
+  hello.mutable_receipt()->set_proof(receipt.proof);
   return hello;
 }
 

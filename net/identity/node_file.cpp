@@ -240,6 +240,10 @@ void NodeFile::set_directory(net::NodeFile& content, NodeId id, uint64_t directo
   auto* peer = content.add_peers();
   peer->set_id(id.value());
   peer->set_directory_id(directory_id);
+  if (const auto newcomer = newcomers_.extract(directory_id)) {
+    peer->set_batch(newcomer.mapped().number);
+    peer->set_batch_proof(newcomer.mapped().proof);
+  }
 }
 
 void NodeFile::store_members(const MemberList& list) {
@@ -316,24 +320,28 @@ NodeFile::PeerBatchCount NodeFile::peer_batch_count(uint64_t directory_id) const
   for (const auto& peer : content_.peers()) {
     if (peer.directory_id() == directory_id) return {peer.batch(), peer.batch_proof()};
   }
-  return {};
+  const auto newcomer = newcomers_.find(directory_id);
+  return newcomer == newcomers_.end() ? PeerBatchCount() : newcomer->second;
 }
 
 bool NodeFile::record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch) {
   // A long proof would only fill this node's memory.
   if (batch.proof.size() > kContextBytes + kProofBytes) return false;
+  const PeerBatchCount old = peer_batch_count(directory_id);
+  if (std::pair(batch.number, batch.proof.size()) <= std::pair(old.number, old.proof.size())) {
+    return false;
+  }
   for (auto& peer : *content_.mutable_peers()) {
-    const std::string& old = peer.batch_proof();
-    const bool is_better =
-        std::pair(batch.number, batch.proof.size()) > std::pair(peer.batch(), old.size());
-    if (peer.directory_id() != directory_id || !is_better) continue;
-    const bool is_news = has_context(batch.proof) &&
-                         old.compare(0, kContextBytes, batch.proof, 0, kContextBytes) != 0;
+    if (peer.directory_id() != directory_id) continue;
     peer.set_batch(batch.number);
     peer.set_batch_proof(batch.proof);
     has_new_counts_ = true;
-    return is_news;
+    return has_context(batch.proof) &&
+           old.proof.compare(0, kContextBytes, batch.proof, 0, kContextBytes) != 0;
   }
+  // Additions that were undone leave their entries behind.
+  if (old.number == 0 && newcomers_.size() >= kMembersMax) newcomers_.erase(newcomers_.begin());
+  newcomers_[directory_id] = batch;
   return false;
 }
 

@@ -148,8 +148,8 @@ class NodeFile {
   // Returns how many batches of log entries a peer has written, according to its latest report (0
   // if there is none). `directory_id` identifies the peer's disk.
   PeerBatchCount peer_batch_count(uint64_t directory_id) const;
-  // Remembers a receipt of a known peer, unless there is a newer one. Returns true if it has
-  // another context than the one before.
+  // Remembers a peer's receipt, unless there is a newer one. Returns true if it belongs in the
+  // file, and has another context than the one before.
   bool record_peer_batch_count(uint64_t directory_id, const PeerBatchCount& batch);
   // Saves how many log writes this node and each of its peers have made. After a restart, these
   // counts reveal if a log has lost data.
@@ -196,7 +196,7 @@ class NodeFile {
   bool was_left_behind(uint64_t directory_id) const;
 
  private:
-  static void set_directory(net::NodeFile& content, NodeId id, uint64_t directory_id);
+  void set_directory(net::NodeFile& content, NodeId id, uint64_t directory_id);
   void save(const net::NodeFile& content);
   void write();
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
@@ -210,6 +210,8 @@ class NodeFile {
   // Normally empty. If the loaded file comes from an older release and has no signing key, this
   // holds a newly generated key.
   std::string new_key_;
+  // The receipts of peers whose addition is not committed yet, by directory id.
+  std::map<uint64_t, PeerBatchCount> newcomers_;
   uint64_t version_ = 0;         // counts the calls of save()
   uint64_t stored_version_ = 0;  // the newest version that is durable
   bool has_new_counts_ = false;  // since the last save()

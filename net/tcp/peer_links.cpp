@@ -165,7 +165,7 @@ void PeerLinks::send_due_receipts(Time now) {
 void PeerLinks::broadcast(const net::NetMessage& message) {
   for (Peer& peer : peers_) {
     Link& link = peer.lanes[kControl];
-    link.receipt_batch = 0;  // a peer drops receipts until it has stored this node as a member
+    link.receipt_batch = 0;  // before 0.8.0, a peer drops the receipts of a new member
     send_receipt(peer, link);
     if (link.ready) port_.send_to_peer(group_id_, *link.outbound, message);
   }

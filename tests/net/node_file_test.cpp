@@ -151,6 +151,20 @@ TEST_F(NodeFileTest, BatchCountsAreSavedOnlyOnRequest) {
   EXPECT_EQ(again.peer_batch_count(0x4712).number, 0u);
 }
 
+TEST_F(NodeFileTest, ANewMembersReceiptIsSavedWhenItsAdditionIsCommitted) {
+  TestNodeFile file(platform_);
+  ASSERT_EQ(file.open(directory_), "");
+  file.record_peer_batch_count(0x4712, {7, "proof"});
+  EXPECT_EQ(file.peer_batch_count(0x4712).number, 7u);
+  const Member added{.id = NodeId(9), .votes = false, .directory_id = 0x4712, .address = "a:1"};
+  file.store_members({.index = LogIndex(1000), .members = {added}});
+  ASSERT_EQ(file.wait_until_stored(), "");
+  TestNodeFile again(platform_);
+  ASSERT_EQ(again.open(directory_), "");
+  EXPECT_EQ(again.peer_batch_count(0x4712).number, 7u);
+  EXPECT_EQ(again.peer_batch_count(0x4712).proof, "proof");
+}
+
 TEST_F(NodeFileTest, ASignatureIsValidOnlyForItsBatchCountAndDirectory) {
   TestNodeFile file(platform_);
   ASSERT_EQ(file.open(directory_), "");
