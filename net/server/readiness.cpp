@@ -104,7 +104,7 @@ std::string Readiness::problem(const net::Status& status) const {
   if (status.certificate_expires_at() < status.wall_time()) {
     return "the node's certificate has expired, so nobody can connect with TLS";
   }
-  const std::string stall =
+  std::string stall =
       status.commit_stalled_ms() == 0
           ? ""
           : fmt::format("the node has seen no commit for {} ms", status.commit_stalled_ms());

@@ -12,7 +12,7 @@ import subprocess
 import tarfile
 import tempfile
 
-from package import TOP, manual, put, run
+from package import TOP, pages, put, run
 
 START = """tallysim, from {version}
 
@@ -88,7 +88,7 @@ def add_program(root: pathlib.Path, built: pathlib.Path) -> None:
 
 def fill(root: pathlib.Path, built: pathlib.Path, version: str) -> None:
     add_program(root, built)
-    for page in [*manual(), TOP / "sim/plan/scenario.proto"]:
+    for page in [*pages(), TOP / "sim/plan/scenario.proto"]:
         put(root / page.relative_to(TOP), page.read_bytes())
     for folder in "examples/ci", "examples/race", "examples/servers":
         shutil.copytree(TOP / folder, root / folder, ignore=shutil.ignore_patterns("__pycache__"))

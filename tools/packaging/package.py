@@ -30,7 +30,7 @@ def run(*command: object, cwd: pathlib.Path | None = None) -> str:
                           stdout=subprocess.PIPE).stdout
 
 
-def manual() -> list[pathlib.Path]:
+def pages() -> list[pathlib.Path]:
     """Returns the manual's files, with the pages beside the code to which it leaves details."""
     details = [page for folder in ("core", "net", "sim", "storage", "tools")
                for page in TOP.glob(f"{folder}/**/*.md")]
@@ -91,7 +91,7 @@ def add_files_of_programs(root: pathlib.Path, version: str) -> None:
     for script in "postinst", "prerm":
         put(root / "DEBIAN" / script, (HERE / script).read_bytes(), 0o755)
     put(root / "DEBIAN/conffiles", b"/etc/default/tallyd\n/etc/tally/tallyd.conf\n")
-    for page in manual():
+    for page in pages():
         put(root / "usr/share/doc/tally" / page.relative_to(TOP), page.read_bytes())
 
 
