@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests Tally as a library, as a user would use it: installs Tally into an empty directory, and
 builds and runs the lock service in examples/locks against it. The simulator must find the two
-mistakes in its folder mistakes. The page examples/locks/README.md must show the code as it is there.
+mistakes in its folder mistakes. The page examples/locks/README.md must show the same code.
 """
 
 import contextlib

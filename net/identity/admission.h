@@ -1,5 +1,5 @@
 // Admission: decides which peers and clients may talk to one group of this node
-// (docs/counter/identity.md, rules 1 and 2). Its answers are codes, which
+// (net/identity/README.md, rules 1 and 2). Its answers are codes, which
 // net/identity/refusal_text.h explains to people.
 #pragma once
 

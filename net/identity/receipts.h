@@ -1,4 +1,4 @@
-// Receipts: how a node finds out that its data directory is an old copy (docs/counter/identity.md,
+// Receipts: how a node finds out that its data directory is an old copy (net/identity/README.md,
 // rule 4).
 //
 // A node signs how far it has got, and its peers keep the newest such receipt. They show it in

@@ -1,4 +1,4 @@
-// What a node does when a member refuses its handshake (docs/counter/identity.md, rules 3 and 5).
+// What a node does when a member refuses its handshake (net/identity/README.md, rules 3 and 5).
 #pragma once
 
 #include <cstdint>

@@ -107,7 +107,9 @@ class StepsTest(ToyTest):
         missed = [name for name, row in steps.items() if not row["faults"]]
         text = self.sim("merge", "all", "--verbose")
         self.assertIn(f"{len(steps) - len(missed)} of {len(steps)} steps met a fault: kill", text)
-        self.assertIn(f"met none: {'; '.join(missed)}\n", text)
+        words = {"risk unsynced restart": "a restart with unsynced data"}
+        shown = sorted(words.get(name, name) for name in missed)
+        self.assertIn(f"met none: {'; '.join(shown)}\n", text)
 
     def test_bad_steps_are_refused(self):
         self.program()

@@ -183,7 +183,7 @@ lint_workflow() {
   if command -v actionlint >/dev/null; then
     actionlint examples/ci/tally.yml examples/ci/shards.yml
   else
-    step "NOT CHECKED: the workflows in examples/ci, because neither actionlint nor micromamba is there"
+    step "NOT CHECKED: the workflows in examples/ci, without actionlint or micromamba"
   fi
 }
 
@@ -371,7 +371,8 @@ check_servers() {
   if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
   need_unstable
   build release tallysim tallyd tallyctl tallyd_racy
-  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py examples/servers/etcd/watch.md
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py \
+    examples/servers/etcd/watch.md
   if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
   TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/compose_page.py
   [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd

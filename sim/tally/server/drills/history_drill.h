@@ -1,5 +1,5 @@
 // A drill in which an operator founds a cluster, and then does something that could give it a
-// second history (docs/counter/identity.md). A supervisor restarts the servers that exit.
+// second history (net/identity/README.md). A supervisor restarts the servers that exit.
 #pragma once
 
 #include <cstdint>
