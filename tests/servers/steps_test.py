@@ -107,7 +107,8 @@ class StepsTest(ToyTest):
         missed = [name for name, row in steps.items() if not row["faults"]]
         text = self.sim("merge", "all", "--verbose")
         self.assertIn(f"{len(steps) - len(missed)} of {len(steps)} steps met a fault: kill", text)
-        words = {"risk unsynced restart": "a restart with unsynced data"}
+        words = {"risk unsynced restart": "a restart with unsynced data",
+                 "risk unsynced rename": "a rename of unsynced data"}
         shown = sorted(words.get(name, name) for name in missed)
         self.assertIn(f"met none: {'; '.join(shown)}\n", text)
 
