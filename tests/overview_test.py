@@ -96,7 +96,7 @@ class Overview(unittest.TestCase):
             'operation { at_us: 2000000 request: "add hits 10" } '
             'fault { kind: PAUSE trigger { at_ms: 700 } target { node: 1 } duration_ms: 1 } '
             'fault { kind: KILL trigger { when { committed: 99 } } target { node: 1 } }')
-        self.assertIn("warning: operation 2 is never sent", text)
+        self.assertIn("warning: operation 2 may never be sent", text)
         self.assertIn("has not happened: kill n1, as soon as entry 99 is committed", text)
 
     def test_a_fault_follows_the_event_that_triggers_it_and_precedes_its_effects(self):

@@ -349,7 +349,8 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
     return one.at_us() > spec.params.duration_ms() * 1000;
   });
   if (late != spec.operations.end() && !loaded.capsule && !loaded.scenario.varied()) {
-    fmt::print(stderr, "{}: warning: operation {} is never sent, because duration_ms is only {}\n",
+    fmt::print(stderr,
+               "{}: warning: operation {} may never be sent, because duration_ms is only {}\n",
                program_name(), late - spec.operations.begin() + 1, spec.params.duration_ms());
   }
   if (spec.params.groups() > 1 && !sim::is_server_level(spec.params)) {
