@@ -28,15 +28,11 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
   CHECK(run.hosts.params.nodes() == std::ssize(setup.nodes));
   if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
   programs_.story = run.story;
-  for (uint32_t number = 0; number < programs_.node_count(); ++number) {
-    all_hosts_.push_back(
-        nodes_.emplace_back(std::make_unique<ProcessHost>(programs_, records_, number)).get());
-  }
+  for (const auto& node : nodes_.all) all_hosts_.push_back(node.get());
   if (Chronicle* chronicle = run.narrator.chronicle()) {
-    for (const auto& node : nodes_)
+    for (const auto& node : nodes_.all)
       chronicle->lanes[node->number()].name = printable(setup.host_name(node->number()));
   }
-  if (setup.test) test_node_ = nodes_[*setup.test].get();
   if (setup.has_project()) findings_.name_nodes(setup.node_names);
   clients_ = !setup.templates.empty() ? make_template_clients(programs_, run.clients, nodes_)
              : setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)
@@ -45,7 +41,7 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
 }
 
 void ProcessCluster::after_step(Host& host) {
-  ProcessHost& node = *nodes_[host.number()];
+  ProcessHost& node = *nodes_.all[host.number()];
   for (const Note& note : node.last_notes()) {
     count_note(node, note.kind);
     if (Chronicle* chronicle = run_.narrator.chronicle())
@@ -67,10 +63,10 @@ void ProcessCluster::record(Digest& digest) {
   digest.fold(all);
   if (Chronicle* chronicle = run_.narrator.chronicle()) {
     const Host* leader_host = leader();
-    for (const auto& node : nodes_) {
+    for (const auto& node : nodes_.all) {
       const bool has_run =
           chronicle->lanes[node->number()].spans.back().standing != Standing::kDown;
-      if (node.get() == test_node_ && has_run != node->has_node()) {
+      if (node.get() == nodes_.test && has_run != node->has_node()) {
         chronicle->record_line(programs_.now(), Who::node(node->id().value()),
                                has_run ? "ends its test" : "starts its test");
       }
@@ -80,7 +76,7 @@ void ProcessCluster::record(Digest& digest) {
     }
   }
   if (run_.story == nullptr) return;
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     Story::NodeState state;
     if (node.get() == leader()) {
       state.role = NodeStatus::Role::kLeader;
@@ -93,7 +89,7 @@ void ProcessCluster::record(Digest& digest) {
 // ---- Faults
 
 const Host* ProcessCluster::leader() const {
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     if (node->has_node() && node->leads()) return node.get();
   }
   return nullptr;
@@ -102,13 +98,13 @@ const Host* ProcessCluster::leader() const {
 // Without a leader, any running node stands in. All servers count as voters.
 Cluster::Side ProcessCluster::leaders_side() const {
   const Host* first = leader();
-  for (const auto& node : nodes_) {
-    if (first == nullptr && node->has_node() && node.get() != test_node_) first = node.get();
+  for (const ServerRole* node : nodes_.servers) {
+    if (first == nullptr && node->has_node()) first = node;
   }
   if (first == nullptr) return {};
-  Side side{{first->number()}, programs_.setup.server_count() / 2 + 1};
-  for (const auto& node : nodes_) {
-    if (node.get() != first && node.get() != test_node_) side.voters.push_back(node->number());
+  Side side{{first->number()}, nodes_.servers.size() / 2 + 1};
+  for (const ServerRole* node : nodes_.servers) {
+    if (node != first) side.voters.push_back(node->number());
   }
   return side;
 }
@@ -132,10 +128,11 @@ void ProcessCluster::step_fault(const Fault& fault, const std::vector<uint32_t>&
   if (fault.kind() != UPGRADE || (upgraded_last_ != nullptr && !upgraded_last_->has_passed()))
     return;
   for (const uint32_t number : targets) {
-    if (!nodes_[number]->can_upgrade()) continue;
+    ServerRole* node = nodes_.server(number);
+    if (node == nullptr || !node->can_upgrade()) continue;
     if (run_.story != nullptr) run_.story->mark_host_affected(number);
-    upgraded_last_ = nodes_[number].get();
-    return nodes_[number]->upgrade();
+    upgraded_last_ = node;
+    return node->upgrade();
   }
 }
 
@@ -157,7 +154,7 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
     return count + (fault.clients() ? history_.size() : 0);
   }
   for (const uint32_t number : targets) {
-    const ProcessHost& node = *nodes_[number];
+    const ProcessHost& node = *nodes_.all[number];
     if (node.has_finished() && !is_delay(fault.kind())) continue;
     switch (fault.kind()) {
       case DISK_FULL: count += node.program().machine().disk_trouble_count(); break;
@@ -191,8 +188,7 @@ bool ProcessCluster::may_damage(const Host& host) {
 
 // Returns true if the node has never worked: the set-up waits for it, or clients have asked it in
 // vain.
-bool ProcessCluster::is_left_out(const ProcessHost& node) const {
-  if (&node == test_node_) return false;
+bool ProcessCluster::is_left_out(const ServerRole& node) const {
   if (phase_ < Phase::kTest) return !run_.faults.has_begun() && waits_for(node);
   const auto has_asked = [&](const Program* client) {
     return client->number() >= programs_.node_count() &&
@@ -204,9 +200,9 @@ bool ProcessCluster::is_left_out(const ProcessHost& node) const {
 }
 
 // Returns true if the run ends because this node has ended, or does not come up.
-bool ProcessCluster::has_failed(const ProcessHost& node) const {
+bool ProcessCluster::has_failed(const ServerRole& node) const {
   const std::optional<Finding>& violation = findings_.failure();
-  if (!violation || &node == test_node_) return false;
+  if (!violation) return false;
   if (violation->oracle == Oracle::kProcess) return node.program().machine().exit().has_value();
   return (violation->oracle == Oracle::kSetup || violation->oracle == Oracle::kLiveness) &&
          !node.is_up();
@@ -215,11 +211,10 @@ bool ProcessCluster::has_failed(const ProcessHost& node) const {
 // A node may be killed before it has shown that it can, and then fail for another reason. Nodes of
 // its kind show it instead.
 bool ProcessCluster::can_do_without(const Program& program, const std::string& lack) const {
-  if (program.number() >= nodes_.size()) return false;
-  const ProcessHost& failed = *nodes_[program.number()];
-  return has_failed(failed) && failed.start_count() > 1 &&
-         std::ranges::any_of(nodes_, [&](const auto& node) {
-           return node->is_like(failed) && node->is_up() &&
+  const ServerRole* failed = nodes_.server(program.number());
+  return failed != nullptr && has_failed(*failed) && failed->start_count() > 1 &&
+         std::ranges::any_of(nodes_.servers, [&](const ServerRole* node) {
+           return node->is_like(*failed) && node->is_up() &&
                   node->program().machine().does_without(lack);
          });
 }
@@ -237,13 +232,13 @@ void ProcessCluster::report_lacks() {
     return false;
   };
   for (const Program* program : programs_.all) {
-    if (is_test_over() && program == &test_node_->program()) continue;  // TestWatch has done it
+    if (is_test_over() && program == &nodes_.test->program()) continue;  // TestRole has done it
     for (const auto& [lack, count] : program->machine().lacks()) {
       if (!can_do_without(*program, lack)) add(lack, count);
     }
   }
   std::string insistent;
-  for (const auto& node : nodes_) {
+  for (ServerRole* node : nodes_.servers) {
     const Program& program = node->program();
     for (const std::string& lack : program.machine().refusals_quoted_in(program.last_complaint())) {
       if (has_failed(*node) && !can_do_without(program, lack)) add(lack, 1);
@@ -279,9 +274,11 @@ void ProcessCluster::count_work() {
         traffic().work_count - first_traffic_.work_count;
   for (const auto& [name, command] : programs_.setup.actions())
     run_.result.work.actions[printable(name)];
-  for (const auto& node : nodes_) {
+  for (const ServerRole* node : nodes_.servers) {
     for (const auto& [name, attempts] : node->action_counts())
       run_.result.work.actions[name].add(attempts);
+  }
+  for (const auto& node : nodes_.all) {
     for (const auto& [place, count] : node->program().machine().delay_counts())
       run_.result.work.places[fmt::format("{}+{:#x}", printable(place.file), place.address)] +=
           count;
@@ -289,22 +286,20 @@ void ProcessCluster::count_work() {
 }
 
 void ProcessCluster::add_remarks() {
-  for (const auto& node : nodes_) {
+  for (ServerRole* node : nodes_.servers) {
     if (phase_ < Phase::kLastWork || !node->has_fallen_silent()) continue;
     findings_.remark(
         fmt::format("n{} has served, but not since its last start, although it was asked{}",
                     node->id().value(), node->program().launch().probe ? "" : "; give it a probe"));
   }
-  for (const auto& node : nodes_) {
-    if (node->service() == nullptr || !node->service()->rules().runs_commands ||
-        !node->program().recorder().accepted_at())
-      continue;
+  for (const auto& [number, node] : nodes_.services) {
+    if (!node->rules().runs_commands || !node->program().recorder().accepted_at()) continue;
     findings_.remark(printable(programs_.setup.host_name(node->number())) +
                      " serves others, but has test commands, so it is never killed, stopped or "
                      "paused");
   }
   const auto can_lead = [](const Launch& node) { return !node.leads_when.empty(); };
-  if (records_.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
+  if (nodes_.records.election_count == 0 && std::ranges::any_of(programs_.setup.nodes, can_lead)) {
     findings_.remark("no line of any log contains the text of leads_when");
   }
   for (const Program* program : programs_.all) {
@@ -330,7 +325,7 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   for (Program* program : programs_.all) program->flush_lines();
   programs_.reads_half_lines = false;
   findings_.end_run();
-  for (const auto& node : nodes_) node->finish();
+  for (const auto& node : nodes_.all) node->finish();
   clients_->judge(result, run_.story);
   if (Chronicle* chronicle = run_.narrator.chronicle(); chronicle && result.history.empty()) {
     Story only_requests(0, 0);
@@ -346,14 +341,14 @@ void ProcessCluster::finish(Digest& /*digest*/) {
     result.properties.push_back(property);
   result.remarks = findings_.remarks();
   for (const Program* program : programs_.all) program->recorder().add_to(result);
-  if (test_node_ != nullptr) result.test = test_node_->test()->result();
+  if (nodes_.test != nullptr) result.test = nodes_.test->result();
   result.inputs[run_.spec.subject.source.command ? "the command, its variables or its directory"
                                                  : "the cluster file"] = programs_.setup.hash;
   for (const auto& [path, image] : programs_.setup.images) {
     if (!image->is_folder()) result.inputs["the image " + image->digest] = 0;
   }
   for (const Program* program : programs_.all) result.inputs.merge(program->machine().inputs());
-  if (const DelayRecord& delays = records_.delays; run_.spec.record) {
+  if (const DelayRecord& delays = nodes_.records.delays; run_.spec.record) {
     result.record.mutable_delay()->Add(delays.singles.begin(), delays.singles.end());
     result.record.mutable_delay()->Add(delays.of_busy.begin(), delays.of_busy.end());
   }
@@ -362,7 +357,7 @@ void ProcessCluster::finish(Digest& /*digest*/) {
 }
 
 std::string ProcessCluster::save_files(const std::string& directory) {
-  for (const auto& host : nodes_) {
+  for (const auto& host : nodes_.all) {
     const Machine& machine = host->program().machine();
     std::string error = machine.save_files(fmt::format("{}/n{}", directory, host->id().value()));
     if (!error.empty()) return error;

@@ -10,7 +10,7 @@
 #include "sim/programs/clients/program_clients.h"
 #include "sim/programs/machines/errand.h"
 #include "sim/programs/machines/program.h"
-#include "sim/programs/nodes/process_host.h"
+#include "sim/programs/nodes/nodes.h"
 #include "sim/world/cluster.h"
 
 namespace tally::sim {
@@ -68,7 +68,7 @@ class ProcessCluster final : public Cluster {
   // ---- process_phases.cpp
   void enter(Phase phase);
   bool is_complete() const;
-  bool is_test_over() const { return test_node_ != nullptr && test_node_->test()->is_judged(); }
+  bool is_test_over() const { return nodes_.test != nullptr && nodes_.test->is_judged(); }
   bool waits_for(const ProcessHost& node) const;
   void on_deadline();
   std::string complaints() const;
@@ -90,8 +90,8 @@ class ProcessCluster final : public Cluster {
   Scene scene_of_hanging_test() const;
   Scene scene_of_answers(const Finding& finding) const;
 
-  bool is_left_out(const ProcessHost& node) const;
-  bool has_failed(const ProcessHost& node) const;
+  bool is_left_out(const ServerRole& node) const;
+  bool has_failed(const ServerRole& node) const;
   bool can_do_without(const Program& program, const std::string& lack) const;
   void report_lacks();
   void add_remarks();
@@ -100,10 +100,8 @@ class ProcessCluster final : public Cluster {
   CallHistory history_;
   Findings findings_;
   Programs programs_;
-  NodeRecords records_;
-  std::vector<std::unique_ptr<ProcessHost>> nodes_;
-  ProcessHost* test_node_ = nullptr;
-  EarlyAnswers early_answers_{programs_.setup, nodes_};
+  Nodes nodes_{programs_};
+  EarlyAnswers early_answers_{programs_.setup, nodes_.all};
   std::unique_ptr<ProgramClients> clients_;
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};
@@ -115,7 +113,7 @@ class ProcessCluster final : public Cluster {
   Traffic first_traffic_;  // when the test began
   bool has_written_cores_ = false;
   ClientAlarm setup_alarm_;
-  const ProcessHost* upgraded_last_ = nullptr;
+  const ServerRole* upgraded_last_ = nullptr;
 };
 
 }  // namespace tally::sim

@@ -49,12 +49,11 @@ void ProcessCluster::after_event() {
 
 void ProcessCluster::release_services() {
   const auto is_met = [&](const auto& need) {
-    return nodes_[need.first]->service()->has_met(need.second);
+    return nodes_.services.at(need.first)->has_met(need.second);
   };
-  for (const auto& node : nodes_) {
-    ServiceLife* service = node->service();
-    if (service == nullptr || !service->is_waiting()) continue;
-    if (std::ranges::all_of(service->rules().needs, is_met) && service->release()) node->run_soon();
+  for (const auto& [number, service] : nodes_.services) {
+    if (service->is_waiting() && std::ranges::all_of(service->rules().needs, is_met))
+      service->release();
   }
 }
 
@@ -66,8 +65,12 @@ bool ProcessCluster::is_complete() const {
     case Phase::kSettle: return programs_.now() >= settled_at();
     case Phase::kFirstCommand: return clients_->is_prepared();
     case Phase::kTest: return is_test_over();  // or on_deadline() ends it
-    case Phase::kLastWork: return clients_->is_done() && (test_node_ == nullptr || is_test_over());
-    default: return std::ranges::none_of(nodes_, [&](const auto& one) { return waits_for(*one); });
+    case Phase::kLastWork:
+      return clients_->is_done() && std::ranges::all_of(nodes_.all, [](const auto& one) {
+               return one->has_reached(ProcessHost::Goal::kDone);
+             });
+    default:
+      return std::ranges::none_of(nodes_.all, [&](const auto& one) { return waits_for(*one); });
   }
 }
 
@@ -89,15 +92,12 @@ VirtualTime ProcessCluster::settled_at() const {
 }
 
 bool ProcessCluster::waits_for(const ProcessHost& node) const {
-  if (&node == test_node_) return false;
+  using enum ProcessHost::Goal;
   switch (phase_) {
-    case Phase::kPrepare: return node.is_unprepared();
-    case Phase::kComeUp:
-      // `setup` may be what makes it healthy.
-      return !node.is_up() ||
-             (node.service() != nullptr && !programs_.setup.setup && !node.has_passed());
-    case Phase::kActions: return node.occupies_operator();
-    default: return !node.has_passed();
+    case Phase::kPrepare: return !node.has_reached(kPrepared);
+    case Phase::kComeUp: return !node.has_reached(kUp);
+    case Phase::kActions: return !node.has_reached(kIdle);
+    default: return !node.has_reached(kWorking);
   }
 }
 
@@ -110,7 +110,7 @@ void ProcessCluster::enter(Phase phase) {
   switch (phase) {
     case Phase::kPrepare: break;
     case Phase::kComeUp:
-      for (const auto& node : nodes_) node->restart_after_disk_error();
+      for (ServerRole* node : nodes_.servers) node->restart_after_disk_error();
       break;
     case Phase::kFirstStart:
       run_.faults.schedule(/*in_first_start=*/true);
@@ -132,16 +132,12 @@ void ProcessCluster::enter(Phase phase) {
       setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
       break;
     case Phase::kRejoin:
-      // The others may depend on a service that is still starting.
-      for (const auto& node : nodes_) {
-        if (node->service() == nullptr || node->start_count() <= 1) continue;
-        deadline_ = std::max(deadline_,
-                             now + setup.recovers_within + node->service()->rules().start_period);
-      }
+      for (const auto& node : nodes_.all)
+        deadline_ = std::max(deadline_, now + setup.recovers_within + node->extra_recovery_time());
       [[fallthrough]];
     case Phase::kJoin:
       setup_.reset();
-      for (const auto& node : nodes_) node->check();
+      for (const auto& node : nodes_.all) node->check();
       break;
     case Phase::kSettle:
       if (setup.has_project()) deadline_ = now + std::max(kHarnessBootMax, setup.starts_within);
@@ -183,7 +179,7 @@ void ProcessCluster::enter(Phase phase) {
 // Commands may share their machine with a server.
 ProcessCluster::Traffic ProcessCluster::traffic() const {
   Traffic all;
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     const Program& program = node->program();
     all.contact_count += program.contact_count();
     if (!programs_.setup.makes_work(node->number())) continue;
@@ -197,7 +193,7 @@ ProcessCluster::Traffic ProcessCluster::traffic() const {
 bool ProcessCluster::is_warming_up() const {
   const ClusterSetup& setup = programs_.setup;
   if (!setup.has_project() || setup.has_workload()) return clients_->is_warming_up();
-  return nodes_.size() > 1 && traffic().contact_count == first_traffic_.contact_count &&
+  return nodes_.all.size() > 1 && traffic().contact_count == first_traffic_.contact_count &&
          programs_.plan_delay < 2 * setup.recovers_within;
 }
 
@@ -210,7 +206,7 @@ void ProcessCluster::begin_stage(uint64_t stage) {
   }
   if (phase_ != Phase::kTest) return;
   const Params& params = run_.spec.params;
-  if (stage == 1 && test_node_ == nullptr && is_warming_up()) {
+  if (stage == 1 && nodes_.test == nullptr && is_warming_up()) {
     const Duration pause = ms(std::max<int64_t>(1, stage_ms(params) / 4));
     if (entered_at_ == programs_.test_begin)
       run_.narrator.write_line(
@@ -261,11 +257,11 @@ void ProcessCluster::begin_clients() {
   programs_.test_begin = programs_.now();
   run_.result.test_begin = programs_.now().time_since_epoch();
   if (run_.spec.params.disk().written_back()) {
-    for (const auto& node : nodes_) node->write_back();
+    for (const auto& node : nodes_.all) node->write_back();
   }
   first_traffic_ = traffic();
   clients_->start();
-  if (test_node_ != nullptr) test_node_->release_test();
+  for (const auto& node : nodes_.all) node->on_cluster_ready();
   if (has_stages(run_.spec.params)) return;
   deadline_ = programs_.now() + ms(run_.spec.params.duration_ms());
   run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
@@ -289,12 +285,12 @@ void ProcessCluster::heal() {
   end_faults();
   clients_->on_healed();
   const ClusterSetup& setup = programs_.setup;
-  const bool services_work =
-      setup.has_project() && !setup.has_workload() && programs_.sdk.is_used && nodes_.size() > 1;
+  const bool services_work = setup.has_project() && !setup.has_workload() &&
+                             programs_.sdk.is_used && nodes_.all.size() > 1;
   if ((services_work || setup.needs_traffic()) && run_.faults.has_begun())
     run_.result.work.checks["messages between services"].good =
         traffic().contact_count - first_traffic_.contact_count;
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     node->heal();
     run_.faults.start_node(*node);
   }
@@ -309,14 +305,14 @@ void ProcessCluster::on_deadline() {
   if (phase_ == Phase::kActions) return enter(Phase::kRejoin);
   if (phase_ == Phase::kRejoin) {
     bool has_new_disk = false;
-    for (const auto& node : nodes_) has_new_disk |= node->replace_if_damaged();
+    for (ServerRole* node : nodes_.servers) has_new_disk |= node->replace_if_damaged();
     if (has_new_disk) return enter(Phase::kRejoin);
   }
   const ClusterSetup& setup = programs_.setup;
   std::string why = complaints();
   // A service that waits for another one is not the cause.
-  const auto first = std::ranges::min_element(nodes_, {}, [&](const auto& one) {
-    return std::pair(!waits_for(*one), one->service() != nullptr && one->service()->is_waiting());
+  const auto first = std::ranges::min_element(nodes_.servers, {}, [&](const ServerRole* one) {
+    return std::pair(!waits_for(*one), one->is_waiting());
   });
   const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
   if (phase_ == Phase::kRejoin) {
@@ -344,7 +340,7 @@ std::string ProcessCluster::complaints() const {
   if (setup_) return setup_->failure_text();
   std::string text;
   std::string last;
-  for (const auto& node : nodes_) {
+  for (ServerRole* node : nodes_.servers) {
     if (!waits_for(*node)) continue;
     const std::string complaint = node->complaint();
     add_to_list(text, "; ",

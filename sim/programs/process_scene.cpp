@@ -32,7 +32,7 @@ std::vector<Stack> stacks_of(const Programs& programs, const std::vector<const P
 void ProcessCluster::write_cores_if_due() {
   const std::optional<VirtualTime> due_at = run_.spec.cores_at;
   if (!due_at || programs_.now() < *due_at || std::exchange(has_written_cores_, true)) return;
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     for (const int tid : node->program().machine().process_threads())
       node->program().write_core(tid, 0);
   }
@@ -43,9 +43,9 @@ Scene ProcessCluster::scene_of_hang() const {
   std::vector<const Program*> waiting;
   if (setup_ && setup_machine_) waiting.push_back(&*setup_machine_);
   const bool knows_who =
-      std::ranges::any_of(nodes_, [&](const auto& one) { return waits_for(*one); });
+      std::ranges::any_of(nodes_.all, [&](const auto& one) { return waits_for(*one); });
   if (!knows_who && !history_.empty()) scene.node = history_.back().node;
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     if (knows_who && !waits_for(*node)) continue;
     waiting.push_back(&node->program());
     if (!scene.node) scene.node = node->number();
@@ -56,11 +56,11 @@ Scene ProcessCluster::scene_of_hang() const {
 
 // The test comes first, but it may wait for a server.
 Scene ProcessCluster::scene_of_hanging_test() const {
-  Scene scene{programs_.now(), test_node_->number()};
+  Scene scene{programs_.now(), nodes_.test->number()};
   if (!programs_.takes_stacks()) return scene;
-  scene.stacks = stacks_of(programs_, {&test_node_->program()});
-  for (const auto& node : nodes_) {
-    if (node.get() == test_node_) continue;
+  scene.stacks = stacks_of(programs_, {&nodes_.test->program()});
+  for (const auto& node : nodes_.all) {
+    if (node.get() == nodes_.test) continue;
     for (Stack& stack : stacks_of(programs_, {&node->program()}))
       scene.stacks.push_back(std::move(stack));
   }
@@ -79,7 +79,7 @@ Scene ProcessCluster::scene_of_answers(const Finding& finding) const {
 }
 
 std::optional<Scene> ProcessCluster::find_scene() const {
-  for (const auto& node : nodes_) {
+  for (const auto& node : nodes_.all) {
     if (node->program().machine().breakdown().empty()) continue;
     return Scene{.at = programs_.now(),
                  .node = node->number(),
@@ -93,9 +93,9 @@ std::optional<Scene> ProcessCluster::find_scene() const {
                 : violation->oracle == Oracle::kTest ? scene_of_hanging_test()
                 : is_hang                            ? scene_of_hang()
                                                      : scene_of_answers(*violation);
-  const bool also_hangs = violation->scene && is_test_over() && test_node_->has_node();
+  const bool also_hangs = violation->scene && is_test_over() && nodes_.test->has_node();
   if (also_hangs && scene.stacks.empty()) scene.stacks = scene_of_hanging_test().stacks;
-  const std::vector<Stack>& delayed = records_.delays.stacks;
+  const std::vector<Stack>& delayed = nodes_.records.delays.stacks;
   // Stories take the first stack for that of the crash.
   if (delayed.size() <= kShownDelaysMax)
     scene.stacks.insert(scene.crashed_pid != 0 ? scene.stacks.end() : scene.stacks.begin(),

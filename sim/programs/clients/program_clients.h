@@ -11,6 +11,8 @@
 
 namespace tally::sim {
 
+struct Nodes;
+
 class ProgramClients {
  public:
   virtual ~ProgramClients() = default;
@@ -47,8 +49,7 @@ std::unique_ptr<ProgramClients> make_free_clients(Programs& programs, ClientSche
                                                   CallHistory& history);
 
 // The clients have no machines. They start the commands of a test template on the nodes.
-std::unique_ptr<ProgramClients> make_template_clients(
-    Programs& programs, ClientSchedule& clients,
-    const std::vector<std::unique_ptr<ProcessHost>>& nodes);
+std::unique_ptr<ProgramClients> make_template_clients(Programs& programs, ClientSchedule& clients,
+                                                      const Nodes& nodes);
 
 }  // namespace tally::sim

@@ -10,7 +10,7 @@
 #include "sim/programs/clients/client_alarm.h"
 #include "sim/programs/clients/program_clients.h"
 #include "sim/programs/config/templates.h"
-#include "sim/programs/nodes/process_host.h"
+#include "sim/programs/nodes/nodes.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/fault_runner.h"
 
@@ -19,8 +19,7 @@ namespace {
 
 class TemplateClients final : public ProgramClients {
  public:
-  TemplateClients(Programs& programs, ClientSchedule& clients,
-                  const std::vector<std::unique_ptr<ProcessHost>>& nodes)
+  TemplateClients(Programs& programs, ClientSchedule& clients, const Nodes& nodes)
       : programs_(programs), clients_(clients), nodes_(nodes) {}
 
   void prepare() override {
@@ -37,7 +36,8 @@ class TemplateClients final : public ProgramClients {
     clients_.start(programs_.setup.election_timeout * 2 / 5);
   }
   bool is_warming_up() const override {
-    return nodes_.size() > 1 && has_running_driver() && contact_count() == first_contact_count_ &&
+    return nodes_.all.size() > 1 && has_running_driver() &&
+           contact_count() == first_contact_count_ &&
            programs_.plan_delay < programs_.setup.recovers_within;
   }
 
@@ -113,7 +113,7 @@ class TemplateClients final : public ProgramClients {
 
   uint64_t contact_count() const {
     uint64_t count = 0;
-    for (const auto& node : nodes_) {
+    for (const auto& node : nodes_.all) {
       if (programs_.setup.is_spared(node->number())) count += node->program().contact_count();
     }
     return count;
@@ -121,7 +121,7 @@ class TemplateClients final : public ProgramClients {
 
   uint64_t send_count() const {
     uint64_t count = 0;
-    for (const auto& node : nodes_) {
+    for (const auto& node : nodes_.all) {
       if (programs_.setup.makes_work(node->number()))
         count += node->program().recorder().send_count();
     }
@@ -135,9 +135,9 @@ class TemplateClients final : public ProgramClients {
   }
 
   bool may_begin(const TemplateCommand& command) {
-    if (nodes_[command.node]->state() != Host::State::kUp) {
+    if (nodes_.all[command.node]->state() != Host::State::kUp) {
       restart_alarm_.set(programs_.env.queue, 0,
-                         programs_.now() + nodes_[command.node]->restart_delay());
+                         programs_.now() + nodes_.all[command.node]->restart_delay());
       return false;
     }
     return !command.is_driver() ||
@@ -151,11 +151,11 @@ class TemplateClients final : public ProgramClients {
   void begin(const Start& start) {
     const Duration limit =
         start.lane != nullptr ? std::chrono::hours(48) : 10 * programs_.setup.recovers_within;
-    ProcessHost& node = *nodes_[start.command->node];
+    ServiceRole& node = *nodes_.services.at(start.command->node);
     running_.push_back(start.command);
     has_driven_ |= start.lane != nullptr && (start.command->is_driver() || !needs_driver());
-    node.service()->begin_command(*start.command, limit,
-                                  [this, start](const Errand& errand) { on_end(start, errand); });
+    node.begin_command(*start.command, limit,
+                       [this, start](const Errand& errand) { on_end(start, errand); });
     node.run_soon();
   }
 
@@ -204,8 +204,8 @@ class TemplateClients final : public ProgramClients {
         programs_.findings.remark_once(
             command->name + " still runs long after healing (recovers_within_ms), and is killed");
       }
-      nodes_[command->node]->service()->kill_commands();
-      nodes_[command->node]->run_soon();
+      nodes_.services.at(command->node)->kill_commands();
+      nodes_.all[command->node]->run_soon();
     }
     if (needs_driver() && !has_driven_)
       return programs_.findings.call_vacuous("no driver has started");
@@ -219,7 +219,7 @@ class TemplateClients final : public ProgramClients {
 
   Programs& programs_;
   ClientSchedule& clients_;
-  const std::vector<std::unique_ptr<ProcessHost>>& nodes_;
+  const Nodes& nodes_;
   TemplateChoice choice_{programs_.setup, 0};
   Stage stage_ = Stage::kBoot;
   std::map<uint64_t, ClientSchedule::Lane> lanes_;
@@ -239,9 +239,8 @@ class TemplateClients final : public ProgramClients {
 
 }  // namespace
 
-std::unique_ptr<ProgramClients> make_template_clients(
-    Programs& programs, ClientSchedule& clients,
-    const std::vector<std::unique_ptr<ProcessHost>>& nodes) {
+std::unique_ptr<ProgramClients> make_template_clients(Programs& programs, ClientSchedule& clients,
+                                                      const Nodes& nodes) {
   return std::make_unique<TemplateClients>(programs, clients, nodes);
 }
 

@@ -1,10 +1,11 @@
-#include "sim/programs/nodes/test_watch.h"
+#include "sim/programs/nodes/test_role.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "core/text.h"
 #include "sim/programs/search/test_plans.h"
 
@@ -29,12 +30,42 @@ Finding finding_of_test(const FailedTest& test, uint32_t node) {
 
 }  // namespace
 
-void TestWatch::on_line(std::string_view line) {
+void TestRole::create_node() {
+  CHECK(!began_at_, "no fault restarts the host of a test");
+  narrate_name();
+  run_soon();
+}
+
+void TestRole::on_cluster_ready() {
+  begins_at_ = programs_.calm_until();
+  if (state() == State::kUp) run_soon();
+}
+
+void TestRole::heal() {
+  resume();
+  healed_at_ = programs_.now();
+  run_soon();
+}
+
+void TestRole::run_node() {
+  notes_.clear();
+  if (programs_.now() < begins_at_) return set_deadline(on_own_clock(begins_at_));
+  if (!began_at_) {
+    began_at_ = printed_at_ = programs_.now();
+    launch(program_.launch().start);
+    program_.machine().close_input();
+    return run_soon();
+  }
+  const Time next = program_.run(now());
+  set_deadline(std::min({next, continue_watching(), on_own_clock(judge_if_over())}));
+}
+
+void TestRole::read_log(std::string_view line) {
   printed_at_ = programs_.now();
   output_.add(printed_at_, without_colours(line));
 }
 
-VirtualTime TestWatch::deadline() const {
+VirtualTime TestRole::deadline() const {
   if (calm_ == nullptr)
     return std::min(printed_at_ + kSilenceMax, programs_.calm_until() + kTestTimeMax);
   if (!healed_at_) return VirtualTime::max();
@@ -42,10 +73,9 @@ VirtualTime TestWatch::deadline() const {
          programs_.setup.recovers_within;
 }
 
-VirtualTime TestWatch::check() {
+VirtualTime TestRole::judge_if_over() {
   const Machine& machine = program_.machine();
-  if (!began_at_ || is_judged_ || !(machine.is_running() || machine.exit()))
-    return VirtualTime::max();
+  if (is_judged_ || !(machine.is_running() || machine.exit())) return VirtualTime::max();
   result_.length = (machine.exit() ? programs_.now() : printed_at_) - *began_at_;
   result_.call_count = machine.call_count();
   result_.uses_loopback = machine.loopback_count() > 0;
@@ -54,7 +84,7 @@ VirtualTime TestWatch::check() {
   return VirtualTime::max();
 }
 
-Finding TestWatch::finding_of_hang(const TestReport& report) const {
+Finding TestRole::finding_of_hang(const TestReport& report) const {
   const std::string name = report.running.empty() ? "the test" : clause_from(report.running);
   const std::string why =
       calm_ == nullptr || calm_->is_cut_short
@@ -68,7 +98,7 @@ Finding TestWatch::finding_of_hang(const TestReport& report) const {
 }
 
 // Returns nullopt if the end says no more than the failed tests do.
-std::optional<Finding> TestWatch::finding_of_end(const TestReport& report) const {
+std::optional<Finding> TestRole::finding_of_end(const TestReport& report) const {
   const std::optional<ProgramExit> exit = program_.machine().exit();
   if (!exit) return finding_of_hang(report);
   const Ending& end = program_.last_ending();
@@ -98,12 +128,12 @@ std::optional<Finding> TestWatch::finding_of_end(const TestReport& report) const
                  .scene = end.scene};
 }
 
-bool TestWatch::fails_without_faults(const Finding& finding) const {
+bool TestRole::fails_without_faults(const Finding& finding) const {
   return calm_ == nullptr || calm_->failed.contains(fingerprint_of_test(finding));
 }
 
 // A test that has passed despite a lack shows that it can do without. Any other may fail for that.
-void TestWatch::set_doubtful_aside(std::vector<Finding>& findings) {
+void TestRole::set_doubtful_aside(std::vector<Finding>& findings) {
   const Machine& machine = program_.machine();
   std::set<std::string> lacks;
   for (const auto& [lack, count] : machine.lacks()) lacks.insert(lack);
@@ -132,7 +162,7 @@ void TestWatch::set_doubtful_aside(std::vector<Finding>& findings) {
                   messages.front()));
 }
 
-void TestWatch::judge() {
+void TestRole::judge() {
   is_judged_ = true;
   program_.flush_lines();  // some runners name a test before it runs, and end the line afterwards
   const TestReport report = output_.report();

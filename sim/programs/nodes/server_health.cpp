@@ -1,17 +1,15 @@
-// The part of ProcessHost that says whether its node works, and whether it may end.
+// The part of ServerRole that says whether its node works, and whether it may end.
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "core/text.h"
 #include "core/user_text.h"
-#include "sim/programs/nodes/process_host.h"
+#include "sim/programs/nodes/server_role.h"
 
 namespace tally::sim {
 
-bool ProcessHost::is_up() const {
-  if (service_ && (rests() || service_->hook() || service_->rules().runs_once))
-    return has_finished();
+bool ServerRole::is_up() const {
   const Launch& launch = program_.launch();
   // Without these fields, only the clients judge a program that does not end after SIGTERM.
   const bool is_watched = launch.probe || !launch.ready_when.empty();
@@ -19,28 +17,26 @@ bool ProcessHost::is_up() const {
          (life_.phase == Phase::kReady || !is_watched);
 }
 
-void ProcessHost::check() {
-  if (test_ || has_finished()) return;
-  // A project may have no client that would miss a service, so its restart is watched for a while.
-  if (service_ && start_count() > 1 && !programs_.is_booting)
-    watched_until_ = life_.started_at + start_time();
+bool ServerRole::has_reached(Goal goal) const {
+  switch (goal) {
+    case Goal::kPrepared: return disk_state_ != DiskState::kBlank;
+    case Goal::kUp: return is_up();
+    case Goal::kIdle:
+      return !operator_.has_action() && !replacement_.is_under_way() &&
+             (!has_node() || operator_.kills_at() == kNever);
+    case Goal::kWorking: return has_passed();
+    case Goal::kDone: break;
+  }
+  return true;
+}
+
+void ServerRole::check() {
   operator_.set_checking(program_.launch().probe || !is_up() ||
                          watching_time_left() > Duration(0) || failed_start_count_ > 0);
   if (operator_.is_checking()) run_soon();
 }
 
-// Returns "" if its trouble is that of any node.
-std::string ProcessHost::service_complaint() const {
-  if (!service_) return {};
-  if (service_->is_waiting()) return "waits for the services in its depends_on";
-  if (const std::optional<Errand>& hook = service_->hook())
-    return "is not up: " + hook->failure_text();
-  if (service_->rules().runs_once && has_node()) return "has not ended" + program_.last_words();
-  return {};
-}
-
-std::string ProcessHost::complaint() const {
-  if (std::string text = service_complaint(); !text.empty()) return text;
+std::string ServerRole::complaint() const {
   const std::optional<Replacement::Setback>& setback = replacement_.last_setback();
   const std::optional<Errand>& probe = operator_.probe();
   std::string text;
@@ -60,19 +56,16 @@ std::string ProcessHost::complaint() const {
                        excerpt(program_.launch().ready_when), program_.last_words());
   } else {
     text = "is no working member: " + (probe ? probe->failure_text() : "its probe has not run");
-    if (service_ && probe && probe->is_too_slow())
-      text += ". `healthcheck.timeout` gives it more time";
+    if (probe && probe->is_too_slow() && !slow_probe_advice().empty())
+      text += ". " + slow_probe_advice();
   }
   if (!preparing_ && !is_stuck_in_replacement() && life_.phase != Phase::kAskedToStop)
     text += program_.advice_if_silent();
   return has_damaged_disk() ? "has a damaged disk, and " + text : text;
 }
 
-std::string ProcessHost::symptom() const {
+std::string ServerRole::symptom() const {
   if (preparing_) return preparing_->symptom();
-  if (service_) {
-    if (const std::optional<Errand>& hook = service_->hook()) return hook->symptom();
-  }
   if (is_stuck_in_replacement())
     return replacement_.last_setback() ? replacement_.last_setback()->symptom
                                        : "it is not replaced";
@@ -82,7 +75,7 @@ std::string ProcessHost::symptom() const {
   return program_.symptom_since(life_.started_at, "a node is not up");
 }
 
-bool ProcessHost::has_fallen_silent() const {
+bool ServerRole::has_fallen_silent() const {
   const auto has_asked = [&](const Program* client) {
     return client->number() >= programs_.node_count() &&
            client->recorder().contact_with(number()).last_at >
@@ -94,74 +87,59 @@ bool ProcessHost::has_fallen_silent() const {
 }
 
 // A new member that has run for a while speaks for itself.
-bool ProcessHost::is_stuck_in_replacement() const {
+bool ServerRole::is_stuck_in_replacement() const {
   if (replacement_.stage() != Stage::kJoining) return replacement_.is_under_way();
   return replacement_.last_setback() && settling_time_left() > Duration(0);
 }
 
-Duration ProcessHost::start_time() const {
+Duration ServerRole::start_time() const {
   return std::min(programs_.setup.starts_within, programs_.setup.recovers_within / 3);
 }
 
 // Without a probe, only time tells a start that works from one that will fail again.
-Duration ProcessHost::settling_time_left() const {
-  // Docker counts a start as successful after this time.
-  constexpr Duration kServiceTime = ms(10'000);
-  const Duration of_service =
-      service_ ? std::min(kServiceTime, programs_.setup.recovers_within / 3) : Duration(0);
-  return std::max(start_time(), of_service) - age();
-}
-
-Duration ProcessHost::watching_time_left() const {
+Duration ServerRole::watching_time_left() const {
   return failed_start_count_ > 0 ? settling_time_left() : watched_until_ - programs_.now();
 }
 
 // ---- Ends
 
-void ProcessHost::note_disk_trouble() {
+void ServerRole::note_disk_trouble() {
   const uint64_t count = program_.machine().disk_trouble_count();
   if (std::exchange(life_.disk_trouble_count, count) != count)
     life_.disk_trouble_at = programs_.now();
 }
 
 // A program that goes on for long has got over the error, unless it says otherwise.
-bool ProcessHost::gives_up_on_disk(const Ending& end) const {
+bool ServerRole::gives_up_on_disk(const Ending& end) const {
   if (!life_.disk_trouble_at) return false;
   const Duration patience =
       std::clamp(10 * programs_.setup.election_timeout, kShutdownTime, ms(10'000));
   return end.names_disk_error || programs_.now() - *life_.disk_trouble_at <= patience;
 }
 
-std::string ProcessHost::age_text() const {
+std::string ServerRole::age_text() const {
   return fmt::format("{} ms after its {}", age() / ms(1), start_count() == 1 ? "start" : "restart");
 }
 
-const char* ProcessHost::exit_rule() const {
+const char* ServerRole::exit_rule() const {
   if (age() >= programs_.setup.starts_within) return "a process ends without a cause";
   return start_count() == 1 ? "a server does not start" : "a server does not start again";
 }
 
 // Only the disk excuses a crash, and only a deliberate one.
-bool ProcessHost::judge_crash(const Ending& crash) {
+bool ServerRole::judge_crash(const Ending& crash) {
   note_disk_trouble();
   if (crash.kind == Ending::Kind::kAbort && gives_up_on_disk(crash)) {
     life_.disk_trouble_at = programs_.now();  // its other processes may follow
     return false;
   }
-  if (crash.kind == Ending::Kind::kAbort && has_damaged_disk()) return false;
-  // With `restart`, many services wait for their database in this way.
-  if (crash.kind == Ending::Kind::kAbort && service_ && program_.launch().may_exit &&
-      programs_.is_booting) {
-    programs_.findings.remark(fmt::format("{} crashes during the boot, as `restart` allows: {}",
-                                          printable(programs_.setup.host_name(number())),
-                                          crash.symptom));
+  if (crash.kind == Ending::Kind::kAbort && (has_damaged_disk() || excuse_abort(crash)))
     return false;
-  }
   failures_.on_crash(crash, age_text(), exit_rule());
   return true;
 }
 
-void ProcessHost::judge_exit() {
+void ServerRole::judge_exit() {
   exit_text_ = program_.exit_text();
   const std::optional<ProgramExit> exit = program_.machine().exit();
   const bool may_exit = program_.launch().may_exit;
@@ -191,25 +169,22 @@ void ProcessHost::judge_exit() {
     exit_text_ += ", as it may while it is replaced";
     return;
   }
-  if (service_ && service_->finish(age())) {
-    operator_.on_end();
-    return operator_.set_checking(false);
-  }
-  if (may_exit && (!service_ || exit->has_failed() ||
-                   service_->rules().restart == ServiceRules::Restart::kAlways)) {
-    programs_.findings.remark(service_ ? fmt::format("{} {}, and `restart` starts it again",
-                                                     printable(programs_.setup.host_name(number())),
-                                                     exit_text_)
-                                       : "a server ends as may_exit allows, and is started again");
-    // `restart: always` may well repeat a job. But a server that serves no more has failed.
-    const std::optional<VirtualTime> served_at = program_.recorder().accepted_at();
-    const bool has_failed =
-        exit->has_failed() || (service_ && served_at && *served_at < life_.started_at);
-    failed_start_count_ =
-        has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
-    return;
-  }
-  failures_.report_exit(age_text(), exit_rule(), service_ ? service_->exit_advice() : "");
+  judge_own_exit(*exit);
+}
+
+void ServerRole::judge_own_exit(const ProgramExit& exit) {
+  if (!program_.launch().may_exit) return report_exit("");
+  programs_.findings.remark("a server ends as may_exit allows, and is started again");
+  count_restart(exit.has_failed());
+}
+
+void ServerRole::count_restart(bool has_failed) {
+  failed_start_count_ =
+      has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
+}
+
+void ServerRole::report_exit(const std::string& advice) {
+  failures_.report_exit(age_text(), exit_rule(), advice);
 }
 
 }  // namespace tally::sim

@@ -1,0 +1,231 @@
+#include "sim/programs/nodes/service_role.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "core/check.h"
+#include "core/text.h"
+#include "sim/world/fault_runner.h"
+
+namespace tally::sim {
+
+std::string ServiceRole::name() const { return printable(programs_.setup.host_name(number())); }
+
+// ---- Starts
+
+bool ServiceRole::has_met(StartCondition condition) const {
+  if (condition == StartCondition::kCompleted) return has_finished();
+  return condition == StartCondition::kHealthy ? has_been_healthy_ : has_started_ || has_finished();
+}
+
+void ServiceRole::release() {
+  // Docker takes about this long for a start, and projects rely on that.
+  constexpr Duration kStartTime = ms(500);
+  CHECK(is_waiting());
+  if (starts_at_ != VirtualTime::max()) return;
+  starts_at_ = programs_.now() + kStartTime;
+  run_soon();
+}
+
+void ServiceRole::create_node() {
+  if (!rests()) return ServerRole::create_node();
+  if (is_waiting()) narrate_name();
+  run_soon();
+}
+
+void ServiceRole::run_node() {
+  CHECK(!rests() || !has_node(), "a service that waits or has finished runs no program");
+  if (!is_waiting()) return ServerRole::run_node();
+  notes_.clear();
+  if (programs_.now() < starts_at_) return set_deadline(on_own_clock(starts_at_));
+  start_program();
+}
+
+void ServiceRole::start_program() {
+  CHECK(!has_finished(), "a finished service never starts again");
+  stage_ = Stage::kRunning;
+  ServerRole::start_program();
+  if (!rules_.has_input) program_.machine().close_input();
+  begin_hook(0);
+  // Other services may wait for its health.
+  if (program_.launch().probe && !has_been_healthy_) check();
+}
+
+void ServiceRole::begin_hook(size_t position) {
+  hook_.reset();
+  hook_position_ = position;
+  if (position == rules_.post_start.size()) {
+    has_started_ = true;
+    return;
+  }
+  hook_.emplace(programs_, program_, rules_.post_start[position],
+                Errand::Rules{"post_start", programs_.setup.set_up_attempt_max()});
+}
+
+// ---- Health
+
+bool ServiceRole::is_up() const {
+  return rests() || hook_ || rules_.runs_once ? has_finished() : ServerRole::is_up();
+}
+
+bool ServiceRole::has_reached(Goal goal) const {
+  // `setup` may be what makes it healthy.
+  const bool lacks_health = goal == Goal::kUp && !programs_.setup.setup && !has_passed();
+  return !lacks_health && ServerRole::has_reached(goal);
+}
+
+void ServiceRole::check() {
+  if (has_finished()) return;
+  // A project may have no client that would miss a service, so its restart is watched for a while.
+  if (start_count() > 1 && !programs_.is_booting)
+    watch_until(programs_.now() - age() + start_time());
+  ServerRole::check();
+}
+
+Time ServiceRole::continue_check() {
+  if (!program_.launch().probe) return ServerRole::continue_check();
+  const Duration pause = std::max(rules_.first_probe_after - age(),
+                                  programs_.is_booting ? Duration(0) : watching_time_left());
+  if (pause > Duration(0)) return now() + pause;
+  const Time next = ServerRole::continue_check();
+  has_been_healthy_ |= !operator_.is_checking();
+  return next;
+}
+
+// The others may depend on a service that is still starting.
+Duration ServiceRole::extra_recovery_time() const {
+  return start_count() > 1 ? rules_.start_period : Duration(0);
+}
+
+Duration ServiceRole::settling_time() const {
+  // Docker counts a start as successful after this time.
+  constexpr Duration kDockerTime = ms(10'000);
+  return std::max(start_time(), std::min(kDockerTime, programs_.setup.recovers_within / 3));
+}
+
+std::string ServiceRole::complaint() const {
+  if (is_waiting()) return "waits for the services in its depends_on";
+  if (hook_) return "is not up: " + hook_->failure_text();
+  if (rules_.runs_once && has_node()) return "has not ended" + program_.last_words();
+  return ServerRole::complaint();
+}
+
+std::string ServiceRole::slow_probe_advice() const {
+  return "`healthcheck.timeout` gives it more time";
+}
+
+std::string ServiceRole::symptom() const {
+  return hook_ ? hook_->symptom() : ServerRole::symptom();
+}
+
+// ---- Ends
+
+void ServiceRole::ask_to_stop() {
+  ServerRole::ask_to_stop();
+  kill_at(now() + std::min(rules_.stop_time, programs_.setup.recovers_within / 2),
+          "a service does not end within stop_grace_period, and is killed");
+}
+
+// With `restart`, many services wait for their database in this way.
+bool ServiceRole::excuse_abort(const Ending& crash) {
+  if (!program_.launch().may_exit || !programs_.is_booting) return false;
+  programs_.findings.remark(
+      fmt::format("{} crashes during the boot, as `restart` allows: {}", name(), crash.symptom));
+  return true;
+}
+
+void ServiceRole::judge_own_exit(const ProgramExit& exit) {
+  const bool is_repeated = rules_.restart == ServiceRules::Restart::kAlways;
+  if (!exit.has_failed() && !is_repeated && is_job_done()) {
+    stage_ = Stage::kFinished;
+    programs_.say(number(), "exits with the code 0, and is finished");
+    on_end();
+    operator_.on_end();
+    return operator_.set_checking(false);
+  }
+  if (program_.launch().may_exit && (exit.has_failed() || is_repeated)) {
+    programs_.findings.remark(
+        fmt::format("{} {}, and `restart` starts it again", name(), exit_text()));
+    // `restart: always` may well repeat a job. But a server that serves no more has failed.
+    const std::optional<VirtualTime> served_at = program_.recorder().accepted_at();
+    return count_restart(exit.has_failed() || (served_at && *served_at < programs_.now() - age()));
+  }
+  report_exit(exit.has_failed() || has_been_healthy_ || !rules_.must_get_healthy
+                  ? ""
+                  : ". It has never been healthy. A server must stay in the foreground, and a job "
+                    "needs `healthcheck: {disable: true}`");
+}
+
+bool ServiceRole::is_job_done() {
+  if (rules_.runs_once) return true;
+  if (rules_.must_get_healthy && !has_been_healthy_) return false;
+  if (programs_.faults.has_begun()) return judge_end_after_fault();
+  if (program_.launch().probe || !rules_.ports.empty() || program_.recorder().accepted_at())
+    programs_.findings.remark(
+        name() + " has a health check, ports or clients, but exits with 0 and is finished");
+  return true;
+}
+
+// Compose does not say whether a service is a job or a server, so this goes by what it has done.
+// Returns false if it is certainly a server.
+bool ServiceRole::judge_end_after_fault() {
+  const bool has_served = program_.recorder().accepted_at().has_value();
+  const bool gives_up = age() < std::min(longest_life_, programs_.setup.starts_within);
+  if (has_been_healthy_ || (has_served && gives_up)) return false;
+  if ((!has_served && !gives_up) || rules_.restart == ServiceRules::Restart::kOnFailure) {
+    programs_.findings.remark(name() + " exits with 0 after a fault, and counts as a finished job");
+    return true;
+  }
+  programs_.findings.doubt(fmt::format(
+      "{} exits with 0 {}. Give it a `healthcheck` if it is a server, or `restart: on-failure` if "
+      "it is a job that may end",
+      name(),
+      has_served ? "after a fault, although it has served others" : "just after its restart"));
+  return true;
+}
+
+void ServiceRole::destroy_node() {
+  ServerRole::destroy_node();
+  on_end();
+}
+
+void ServiceRole::on_end() {
+  if (!rests()) longest_life_ = std::max(longest_life_, age());
+  hook_.reset();
+  kill_commands();
+}
+
+// ---- Commands
+
+void ServiceRole::begin_command(const TemplateCommand& command, Duration limit, OnEnd on_end) {
+  programs_.say(number(), "starts " + command.name);
+  commands_.emplace_back(
+      std::piecewise_construct, std::tuple(std::move(on_end)),
+      std::forward_as_tuple(programs_, program_, command.start,
+                            Errand::Rules{command.name, limit, /*is_repeated=*/false}));
+}
+
+void ServiceRole::kill_commands() {
+  for (const auto& [on_end, command] : std::exchange(commands_, {})) on_end(command);
+}
+
+Time ServiceRole::continue_commands() {
+  Time next = hook_ ? hook_->step(now()) : kNever;
+  if (hook_ && hook_->has_succeeded()) {
+    begin_hook(hook_position_ + 1);
+    next = now();
+  }
+  for (auto& [on_end, command] : commands_) {
+    next = std::min(next, command.step(now()));
+    if (!command.is_over()) continue;
+    on_end(command);
+    next = now();  // what it has left behind is gone
+  }
+  commands_.remove_if([](const auto& one) { return one.second.is_over(); });
+  return next;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,57 @@
+// TestRole is the role of the node whose program is a test. The program runs once, and must end in
+// time and pass. The host stays up before and after that.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sim/programs/nodes/process_host.h"
+#include "sim/programs/runners/test_output.h"
+
+namespace tally::sim {
+
+class TestRole final : public ProcessHost {
+ public:
+  // A test may crash its own processes on purpose, and its files are no logs. So the host listens
+  // to neither.
+  TestRole(Programs& programs, NodeRecords& records, uint32_t number)
+      : ProcessHost(programs, records, number) {}
+
+  // The base classes explain the following functions.
+  void on_cluster_ready() override;
+  bool has_reached(Goal goal) const override { return goal != Goal::kDone || is_judged_; }
+  void heal() override;
+  bool has_process() const override { return true; }
+
+  // True once it has ended, or has used up its time.
+  bool is_judged() const { return is_judged_; }
+  const TestRun& result() const { return result_; }
+
+ private:
+  void create_node() override;
+  void run_node() override;
+  void read_log(std::string_view line) override;
+
+  // Call this each time that the program has run. Returns when it must be called at the latest.
+  VirtualTime judge_if_over();
+  VirtualTime deadline() const;
+  void judge();
+  std::optional<Finding> finding_of_end(const TestReport& report) const;
+  Finding finding_of_hang(const TestReport& report) const;
+  bool fails_without_faults(const Finding& finding) const;
+  void set_doubtful_aside(std::vector<Finding>& findings);
+
+  const TestRun* const calm_ = programs_.spec.subject.calm_test.get();
+  TestOutput output_;
+  VirtualTime begins_at_ = VirtualTime::max();
+  std::optional<VirtualTime> began_at_;
+  std::optional<VirtualTime> healed_at_;
+  VirtualTime printed_at_;
+  bool is_judged_ = false;
+  TestRun result_;
+};
+
+}  // namespace tally::sim
