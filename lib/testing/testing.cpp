@@ -73,7 +73,7 @@ void describe_violation(const sim::Scenario& scenario, const sim::RunSpec& spec,
   // A run that has ended without a verdict would only do so again.
   const std::string story = run.violates(sim::Oracle::kCrash) ? "" : story_of(spec);
   result.text = fmt::format("seed {}: violation: {}\n{}", spec.seed, fingerprint(run),
-                            story.empty() ? run.violation->message + "\n" : story);
+                            story.empty() ? run.violation->message.text() + "\n" : story);
   if (directory.empty()) directory = default_capsule_directory();
   std::error_code error;
   std::filesystem::create_directories(directory, error);

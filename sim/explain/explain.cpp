@@ -230,7 +230,7 @@ std::string port_requests_text(const RunResult& result, const Story& story, bool
       if (!is_commit(line) || line.at < own.front().at) continue;
       if (!has_words(line.words, matchers[i].words)) continue;
       is_shown |= line.at <= own.back().at || !was_committed[i] ||
-                  has_words(result.violation->message, line.entry_text());
+                  has_words(result.violation->message.text(), line.entry_text());
       was_committed[i] = true;
     }
     return !is_shown;

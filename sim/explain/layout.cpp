@@ -41,26 +41,6 @@ std::string wrapped_at(std::string_view prefix, std::string_view raw, size_t ind
   }
 }
 
-// Such as "client 3's get k0 → 1 (5 to 7 ms)", or "client 3 seq 1 (get -> 1, [5, 7])".
-bool begins_request(std::string_view text) {
-  constexpr std::string_view kClient = "client ";
-  if (!text.starts_with(kClient)) return false;
-  text.remove_prefix(std::min(text.find_first_not_of("0123456789", kClient.size()), text.size()));
-  return text.starts_with(" seq ") || (text.starts_with("'s ") && text.find(" ms)") != text.npos);
-}
-
-bool begins_line(std::string_view next) {
-  constexpr std::string_view kBeginnings[] = {"Its ",    "It says: ",  "The file admits ", "| ",
-                                              "[needs ", "[may need ", "[does not need "};
-  if (begins_request(next)) return true;
-  if (next.starts_with('T')) {  // a transaction of a cycle, or one of its edges
-    const std::string_view rest =
-        next.substr(std::min(next.find_first_not_of("0123456789", 1), next.size()));
-    if (rest.starts_with(" is ") || rest.starts_with(" comes before ")) return true;
-  }
-  return std::ranges::any_of(kBeginnings, [&](auto one) { return next.starts_with(one); });
-}
-
 }  // namespace
 
 std::string wrapped(std::string_view prefix, std::string_view text) {
@@ -88,23 +68,9 @@ std::string coloured(std::string_view text, Colour colour) {
   return fmt::format("\033[1;{}m{}\033[0m", static_cast<int>(colour), text);
 }
 
-std::vector<std::string> message_lines(std::string_view message) {
-  std::vector<std::string> lines(1);
-  for (size_t at = 0; at < message.size(); ++at) {
-    if (message[at] == '\n' || (message[at] == ' ' && !lines.back().ends_with(" is") &&
-                                begins_line(message.substr(at + 1)))) {
-      lines.emplace_back();
-    } else if (message[at] != ' ' || !lines.back().empty()) {
-      lines.back() += message[at];
-    }
-  }
-  std::erase(lines, "");
-  return lines;
-}
-
-std::string message_text(std::string_view message) {
+std::string message_text(const FailureText& message) {
   std::string text;
-  for (const std::string& line : message_lines(message))
+  for (const std::string& line : message.lines())
     text += wrapped_lines((text.empty() ? "  " : "    ") + line);
   return text;
 }

@@ -4,7 +4,8 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <vector>
+
+#include "sim/plan/failure_text.h"
 
 namespace tally::sim {
 
@@ -24,10 +25,7 @@ enum class Colour : uint8_t { kNone = 0, kRed = 31, kGreen, kYellow, kBlue, kMag
 // Call this only for a terminal, and after wrapped(), which would spell the codes out.
 std::string coloured(std::string_view text, Colour colour);
 
-// Splits the message of a violation, so that each request and each quoted line stands alone. Stored
-// results have only this text.
-std::vector<std::string> message_lines(std::string_view message);
-// These lines, indented to stand below the name of the failure.
-std::string message_text(std::string_view message);
+// The lines of a message, indented to stand below the name of the failure.
+std::string message_text(const FailureText& message);
 
 }  // namespace tally::sim

@@ -5,6 +5,9 @@
 #include <algorithm>
 #include <span>
 
+#include "sim/plan/failure_id.h"
+#include "sim/plan/oracle_list.h"
+
 namespace tally::sim {
 namespace {
 
@@ -93,12 +96,13 @@ std::string words_in(std::span<const PlainWords> table, std::string_view name) {
 }  // namespace
 
 std::string failure_name(std::string_view fingerprint) {
-  constexpr std::string_view kNoOrder = "no order explains what clients saw";
-  const size_t colon = fingerprint.find(": ");
-  if (colon == fingerprint.npos) return std::string(fingerprint);
-  std::string_view clause = fingerprint.substr(colon + 2);
-  if (clause.starts_with(fmt::format("{}: ", kNoOrder))) clause.remove_prefix(kNoOrder.size() + 2);
-  return fmt::format("{} ({})", clause, fingerprint.substr(0, colon));
+  const auto [oracle, rule, symptom] = parts_of_fingerprint(fingerprint);
+  if (oracle.empty()) return std::string(fingerprint);
+  if (symptom.empty()) return fmt::format("{} ({})", rule, oracle);
+  // This oracle has only one rule, which says no more than its name.
+  const bool needs_rule = oracle != name_of(Oracle::kLinearizability);
+  return fmt::format("{} ({})", needs_rule ? with_symptom(rule, symptom) : std::string(symptom),
+                     oracle);
 }
 
 std::string fault_words(std::string_view name) { return words_in(kFaultWords, name); }

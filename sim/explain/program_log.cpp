@@ -183,6 +183,12 @@ void LogQuote::add(std::string_view line) {
   lines_.emplace_back(trimmed(line).substr(0, kLineBytesMax));
 }
 
+std::vector<std::string> LogQuote::lines() const {
+  std::vector<std::string> all;
+  for (const std::string& line : lines_) all.push_back(printable(line));
+  return all;
+}
+
 std::string LogQuote::text() const { return printable(fmt::to_string(fmt::join(lines_, " | "))); }
 
 std::string LogQuote::shape() const {
@@ -257,12 +263,12 @@ const ProgramLog::Error* ProgramLog::first_error(VirtualTime since) const {
   return first;
 }
 
-std::string ProgramLog::last_words(VirtualTime since) const {
-  if (const Error* error = first_error(since)) {
-    return ". Its first error: " + error->first.text();
-  }
-  if (last_lines_.empty()) return {};
-  return printable(fmt::format(". Its last lines: {}", fmt::join(last_lines_, " | ")));
+FailureText ProgramLog::last_words(VirtualTime since) const {
+  if (const Error* error = first_error(since))
+    return FailureText::quoting("Its first error:", error->first.lines());
+  return FailureText::quoting("Its last lines:",
+                              std::vector(last_lines_.begin(), last_lines_.end()))
+      .cleaned();
 }
 
 std::string ProgramLog::last_complaint(VirtualTime since) const {

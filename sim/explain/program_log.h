@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/plan/failure_text.h"
 #include "sim/world/trace_line.h"
 
 namespace tally::sim {
@@ -43,6 +44,8 @@ class LogQuote {
   bool wants_more() const;
   void add(std::string_view line);
 
+  // The lines as they can be printed, and the same in one line.
+  std::vector<std::string> lines() const;
   std::string text() const;
   // The shapes of the lines, cut short.
   std::string shape() const;
@@ -62,7 +65,7 @@ class ProgramLog {
 
   // The first error of a burst that lasts at least until `since`, or else the last lines, to be
   // appended to a sentence.
-  std::string last_words(VirtualTime since) const;
+  FailureText last_words(VirtualTime since) const;
   // That first error itself, or else the last line if it is an error, or else "".
   std::string last_complaint(VirtualTime since) const;
   // The symptom of that first error, or "" if there is none.

@@ -32,10 +32,10 @@ class Sides {
     std::set<uint64_t> terms;
     if (violation.entry > LogIndex(0)) entries.insert(violation.entry.value());
     for (const char* prefix : {"entry ", "index ", "entries up to "}) {
-      add_numbers(violation.message, prefix, entries);
+      add_numbers(violation.message.text(), prefix, entries);
     }
-    add_numbers(violation.message, "term ", terms);
-    add_numbers(violation.message, "n", nodes_);
+    add_numbers(violation.message.text(), "term ", terms);
+    add_numbers(violation.message.text(), "n", nodes_);
     for (const uint64_t entry : entries) add_entry(LogIndex(entry));
     for (const uint64_t term : terms) add_term(Term(term));
   }

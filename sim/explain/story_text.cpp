@@ -57,16 +57,6 @@ const TraceLine* wrong_answer_among(const std::vector<TraceLine>& lines, const R
   return answer;
 }
 
-// The text of a fault has a label such as "fault 3:", which can stand in for the column's "fault".
-void move_fault_label(std::string& text, std::string& column) {
-  const size_t begin = text.find(column + " ");
-  if (begin == text.npos) return;
-  const size_t end = text.find_first_not_of("0123456789", begin + column.size() + 1);
-  if (end == text.npos || text[end] != ':') return;
-  column = text.substr(begin, end + 1 - begin);
-  text.erase(begin, column.size() + 1);
-}
-
 }  // namespace
 
 std::string with_given_names(std::string_view text, const GivenNames& names) {
@@ -117,8 +107,11 @@ std::string story_lines_text(const RunResult& result, const Story& story,
     }
     std::string who = with_given_names(to_string(line.who), names);
     if (line.who.kind == Who::kFault) {
-      text = with_given_names(text, names);
-      move_fault_label(text, who);
+      // The label of a fault stands in for the column's "fault".
+      if (line.fault_id) who = line.fault_label();
+      TraceLine unlabelled = line;
+      unlabelled.fault_id.reset();
+      text = with_given_names(unlabelled.text(), names);
     }
     if (&line == wrong) text += "    <- wrong answer";
     const std::string prefix =

@@ -113,9 +113,19 @@ std::string failure_id(std::string_view oracle, std::string_view clause) {
   return prefix + slug_of(clause);
 }
 
+FingerprintParts parts_of_fingerprint(std::string_view fingerprint) {
+  const size_t mark = fingerprint.find(kPartMark);
+  if (mark == fingerprint.npos) return {};
+  const std::string_view oracle = fingerprint.substr(0, mark);
+  const std::string_view clause = fingerprint.substr(mark + kPartMark.size());
+  const std::string_view rest = symptom_in(oracle, clause);
+  return {oracle, without_symptom(oracle, clause),
+          rest.empty() ? rest : rest.substr(kPartMark.size())};
+}
+
 std::string test_in(std::string_view fingerprint) {
-  const std::string prefix = with_symptom(name_of(Oracle::kTest), "");
-  return fingerprint.starts_with(prefix) ? std::string(fingerprint.substr(prefix.size())) : "";
+  const FingerprintParts parts = parts_of_fingerprint(fingerprint);
+  return parts.oracle == name_of(Oracle::kTest) ? std::string(parts.rule) : "";
 }
 
 std::string current_clause(std::string_view oracle, std::string_view clause) {

@@ -28,6 +28,11 @@ bool is_expected_failure(std::string_view oracle, std::string_view expected,
                          std::string_view found);
 // The same for two fingerprints, which have the form "oracle: clause", or are a verdict.
 bool is_expected_failure(std::string_view expected, std::string_view found);
+// Stored results have only the fingerprint of a failure. The parts of a verdict's name are empty.
+struct FingerprintParts {
+  std::string_view oracle, rule, symptom;
+};
+FingerprintParts parts_of_fingerprint(std::string_view fingerprint);
 // Returns the clause of a fingerprint of Oracle::kTest, or "" for any other.
 std::string test_in(std::string_view fingerprint);
 

@@ -33,7 +33,6 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
     for (const auto& node : nodes_.all)
       chronicle->lanes[node->number()].name = printable(setup.host_name(node->number()));
   }
-  if (setup.has_project()) findings_.name_nodes(setup.node_names);
   clients_ = !setup.templates.empty() ? make_template_clients(programs_, run.clients, nodes_)
              : setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)
                                       : make_driven_clients(programs_, run.clients, run.workload,
@@ -256,7 +255,7 @@ void ProcessCluster::report_lacks() {
       "the simulator lacks {}.{} If the programs can do without, list that as harmless_lacks in "
       "the cluster file{}",
       fmt::join(missed, ", "), insistent,
-      violation ? ". That may be why the run has ended thus: " + violation->message : ""));
+      violation ? ". That may be why the run has ended thus: " + violation->message.text() : ""));
 }
 
 void ProcessCluster::count_work() {

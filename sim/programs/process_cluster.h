@@ -71,7 +71,7 @@ class ProcessCluster final : public Cluster {
   bool is_test_over() const { return nodes_.test != nullptr && nodes_.test->is_judged(); }
   bool waits_for(const ProcessHost& node) const;
   void on_deadline();
-  std::string complaints() const;
+  FailureText complaints() const;
   VirtualTime settled_at() const;
   void begin_stage(uint64_t stage);
   void take_own_seed();

@@ -309,7 +309,7 @@ void ProcessCluster::on_deadline() {
     if (has_new_disk) return enter(Phase::kRejoin);
   }
   const ClusterSetup& setup = programs_.setup;
-  std::string why = complaints();
+  FailureText why = complaints();
   // A service that waits for another one is not the cause.
   const auto first = std::ranges::min_element(nodes_.servers, {}, [&](const ServerRole* one) {
     return std::pair(!waits_for(*one), one->is_waiting());
@@ -319,15 +319,16 @@ void ProcessCluster::on_deadline() {
     return findings_.report(
         {Oracle::kLiveness,
          "a healed node does not work again",
-         fmt::format("{} ms (recovers_within_ms{}) after the last fault, {}",
+         fmt::format("{} ms (recovers_within_ms{}) after the last fault, ",
                      (deadline_ - entered_at_) / ms(1),
-                     deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "",
-                     why),
+                     deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "") +
+             why,
          {},
          symptom});
   }
-  why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), {}",
-                    setup.set_up_step_max() / ms(1), why);
+  why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), ",
+                    setup.set_up_step_max() / ms(1)) +
+        why;
   if (run_.faults.has_begun()) {
     return findings_.report(
         {Oracle::kLiveness, "faults in its first start stop the cluster", why, {}, symptom});
@@ -336,15 +337,16 @@ void ProcessCluster::on_deadline() {
 }
 
 // Says what the phase still waits for. Nodes with the same complaint are named together.
-std::string ProcessCluster::complaints() const {
+FailureText ProcessCluster::complaints() const {
   if (setup_) return setup_->failure_text();
-  std::string text;
-  std::string last;
-  for (ServerRole* node : nodes_.servers) {
+  FailureText text;
+  FailureText last;
+  for (const ServerRole* node : nodes_.servers) {
     if (!waits_for(*node)) continue;
-    const std::string complaint = node->complaint();
-    add_to_list(text, "; ",
-                fmt::format("n{} {}", node->id().value(), complaint == last ? "too" : complaint));
+    const FailureText complaint = node->complaint();
+    const std::string name = programs_.name_of(programs_.who(node->number())) + " ";
+    text += text.empty() ? name : FailureText::sentence(name, ";");
+    text += complaint == last ? "too" : complaint;
     last = complaint;
   }
   return text;
@@ -359,7 +361,7 @@ std::string ProcessCluster::follow_up(const std::function<bool()>& step) {
   deadline_ = VirtualTime::max();
   while (!is_complete() && programs_.now() < until && step()) {
   }
-  return fmt::format(". It {} {} s", is_complete() ? "recovered after" : "did not recover within",
+  return fmt::format("It {} {} s", is_complete() ? "recovered after" : "did not recover within",
                      (programs_.now() - healed_at_) / ms(1000));
 }
 

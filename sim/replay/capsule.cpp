@@ -136,7 +136,7 @@ Capsule make_capsule(const RunSpec& spec, const RunResult& result, std::string_v
   if (result.violation) {
     capsule.set_oracle(std::string(name_of(result.violation->oracle)));
     capsule.set_clause(result.violation->clause);
-    capsule.set_message(result.violation->message);
+    capsule.set_message(result.violation->message.text());
     capsule.set_violation_event(static_cast<int64_t>(result.violation->event));
   } else {
     capsule.set_reason(result.reason);

@@ -471,7 +471,7 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
     if (fired) {
       result.set_verdict(RunResult::Verdict::kOk,
                          fmt::format("violation, as expected: {}: {}", fingerprint(result),
-                                     result.violation->message));
+                                     result.violation->message.text()));
     } else if (!result.violation) {
       result.set_violation({Oracle::kExpectation, "an expected violation did not happen",
                             fmt::format("oracle {} reported no violation{}{}", expected_violation,

@@ -248,7 +248,7 @@ std::string mermaid_diagram(const RunSpec& spec, const RunResult& result, const 
   std::vector<TraceLine> lines = outline_of(spec.subject, result, story, kLineCountMax / 2).lines;
   shorten(lines);
   SequenceDiagram diagram(spec, story, lines);
-  if (result.violation) diagram.add_note_for_all("violation: " + result.violation->message);
+  if (result.violation) diagram.add_note_for_all("violation: " + result.violation->message.text());
   if (std::ranges::count(lines, TraceLine::kOmission, &TraceLine::kind) > 0) {
     diagram.add_note_for_all(
         "This run is too long for a diagram, so some of its events are missing here. If it fails, "

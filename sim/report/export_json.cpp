@@ -68,7 +68,7 @@ Json violation_json(const RunResult& result, const Story& story) {
   if (!result.violation) return {};
   const Violation& violation = *result.violation;
   return Json::object({{"oracle", sim::name_of(violation.oracle)},
-                       {"message", violation.message},
+                       {"message", violation.message.text()},
                        {"event", violation.event},
                        {"fingerprint", fingerprint(result)},
                        {"at_ns", violation_ns(result, story)}});
@@ -103,7 +103,7 @@ class ChromeTrace {
     add_operations();
     if (result_.violation) {
       add_instant(kWholeRun, VirtualTime(Duration(violation_ns(result_, story_))),
-                  "violation: " + result_.violation->message, "g");
+                  "violation: " + result_.violation->message.text(), "g");
     }
     const Json events = Json::verbatim("[\n" + events_ + "\n]");  // one on each line
     return Json::object({{"displayTimeUnit", "ms"}, {"traceEvents", events}}).line();

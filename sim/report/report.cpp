@@ -333,7 +333,7 @@ class Report {
     if (!result_.violation) return {};
     const Violation& violation = *result_.violation;
     return Json::object({{"promise", description_of(violation.oracle).rule},
-                         {"message", violation.message},
+                         {"message", violation.message.text()},
                          {"at", violation_ns(result_, story_) / 1000},
                          {"entry", violation.entry.value()},
                          {"is_stall", violation.oracle == Oracle::kLiveness ||

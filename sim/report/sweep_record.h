@@ -22,7 +22,7 @@ struct FailedRun {
   // The kind of failure, such as "election safety: two leaders in one term" or "undecided". The
   // report groups runs by this text.
   std::string kind;
-  std::string message;  // what has happened
+  FailureText message;  // what has happened; only a headline if it comes from a file
   std::string replay;   // the command that repeats the run
   std::string origin;   // the path of the results that have this run; may be empty
 };

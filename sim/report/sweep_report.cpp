@@ -216,7 +216,7 @@ class SweepPage {
   }
 
   static std::string message(const FailedRun& run) {
-    std::vector<std::string> lines = message_lines(run.message);
+    std::vector<std::string> lines = run.message.lines();
     if (lines.empty()) return {};
     std::string html = fmt::format("<p>Seed {}: {}</p>", run.seed, html_text(lines.front(), 3000));
     lines.erase(lines.begin());
@@ -228,9 +228,9 @@ class SweepPage {
   // Inconclusive runs have no fingerprint, so one card may have many reasons.
   static std::string distinct_messages(const FailureKind& runs) {
     HtmlList reasons(2000);
-    std::set<std::string_view> seen;
+    std::set<std::string> seen;
     for (const FailedRun* run : runs) {
-      if (seen.insert(run->message).second) reasons.add(message(*run));
+      if (seen.insert(run->message.text()).second) reasons.add(message(*run));
     }
     return reasons.between("", "");
   }

@@ -146,8 +146,8 @@ std::string header_comment(const ShrinkResult& result, const std::string& origin
   std::string text = as_comment(
       fmt::format("Shrunk from {}, which had {} events. This run has {}. {}Result: {} ({}).",
                   origin, result.before.event_count, result.after.event_count,
-                  timeline_text(spec, result.after.violation->message),
-                  result.after.violation->message, fingerprint(result.after)));
+                  timeline_text(spec, result.after.violation->message.text()),
+                  result.after.violation->message.text(), fingerprint(result.after)));
   text += "#\n";
   if (!result.warning.empty()) text += as_comment(result.warning) + "#\n";
   if (result.minimal) {

@@ -317,10 +317,10 @@ void CounterWorkload::report_disorder(Violation found, Oracles& oracles) const {
   if (const auto failed =
           name.starts_with(kRecordPrefix) ? find_applied_failure(history_, name) : std::nullopt) {
     found.message = fmt::format("{} would explain this if it was applied. {}",
-                                describe_operation(history_[*failed]), found.message);
+                                describe_operation(history_[*failed]), found.message.text());
     culprits.insert(culprits.begin(), *failed);
   }
-  oracles.violate(found.oracle, found.clause, found.message, culprits);
+  oracles.violate(found.oracle, found.clause, found.message.text(), culprits);
 }
 
 void CounterWorkload::judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) {

@@ -121,7 +121,8 @@ void FaultRunner::begin(size_t position) {
   std::string text;
   if (env_.narrator.is_enabled()) {
     const Fault named = with_known_subject(fault, state.subject);
-    text = fault_text(named) + roles_text(named, state.targets, state.peers) + step_text(position);
+    text = fault_action_text(named) + roles_text(named, state.targets, state.peers) +
+           step_text(position);
     for (size_t i = 0; effective && i < unaffected.size(); ++i) {
       text += fmt::format("{} n{}", i == 0 ? "; this has no effect on" : ",", unaffected[i] + 1);
     }
@@ -133,7 +134,8 @@ void FaultRunner::begin(size_t position) {
   env_.narrator.write_line({.at = env_.queue.now(),
                             .who = {Who::kFault},
                             .words = text + (effective ? "" : " (had no effect)"),
-                            .targets = effective ? state.targets : std::vector<uint32_t>()});
+                            .targets = effective ? state.targets : std::vector<uint32_t>(),
+                            .fault_id = fault.id()});
   if (!effective) {
     ++no_effect_count_;
     return;
@@ -285,9 +287,11 @@ void FaultRunner::end(size_t position) {
   record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
   if (env_.narrator.is_enabled()) {
-    env_.narrator.write_line({env_.queue.now(),
-                              {Who::kFault},
-                              "ends: " + fault_text(with_known_subject(fault, state.subject))});
+    env_.narrator.write_line({.at = env_.queue.now(),
+                              .who = {Who::kFault},
+                              .words = fault_action_text(with_known_subject(fault, state.subject)),
+                              .kind = TraceLine::kFaultEnd,
+                              .fault_id = fault.id()});
   }
   switch (traits_of(fault.kind()).scope) {
     case FaultScope::kMessages: env_.network.remove_filter(position); break;

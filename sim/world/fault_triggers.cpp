@@ -131,10 +131,12 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
       waits_for_risk(fault))
     return;
   env_.narrator.write_line(
-      {env_.queue.now(),
-       {Who::kFault},
-       fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
-                   fault_text(fault), trigger_text(fault.trigger()), reason)});
+      {.at = env_.queue.now(),
+       .who = {Who::kFault},
+       .words =
+           fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
+                       fault_action_text(fault), trigger_text(fault.trigger()), reason),
+       .fault_id = fault.id()});
 }
 
 // Some faults begin only when a condition holds, such as "a leader exists". This function returns

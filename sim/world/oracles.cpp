@@ -14,9 +14,7 @@ void Oracles::violate(Oracle oracle, std::string_view clause, std::string messag
                       std::vector<size_t> operations, std::vector<InvolvedRequest> requests,
                       LogIndex entry) {
   if (violation_) return;
-  // Many messages end with the output of a program.
-  if (message.ends_with('\n')) message.pop_back();
-  violation_ = {oracle, std::string(clause),   printable(message),
+  violation_ = {oracle, std::string(clause),   FailureText(std::move(message)).cleaned(),
                 event_, std::move(operations), std::move(requests),
                 entry};
 }

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/types.h"
+#include "sim/plan/failure_text.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/excuses.h"
@@ -40,7 +41,7 @@ struct Violation {
   // both `oracle` and `clause` are equal.
   std::string clause;
   // A description of the violation, with names and numbers.
-  std::string message;
+  FailureText message;
   // The number of the event in which the violation was found.
   uint64_t event = 0;
   // The client operations that are involved in the violation, as positions in the history.
@@ -53,6 +54,9 @@ struct Violation {
   // The rest is only for cluster files (sim/programs/findings/findings.h).
   // Further clauses by which a scenario or a capsule may expect it, as those of earlier releases.
   std::vector<std::string> aliases = {};
+  // The clause without the parts that only tell it from similar failures, or "" if it has none.
+  // JUnit's cases are named after this, because CI systems follow a case through releases.
+  std::string short_clause = {};
   // The text of the line `known` that sets it aside in a sweep, or "".
   std::string known_as = {};
   // The text for such a line, or "" if any would hide other failures too.

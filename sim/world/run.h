@@ -104,6 +104,7 @@ struct TestRun {
   bool is_cut_short = false;     // by a crash or a hang, so that later tests have not run
   std::set<std::string> failed;  // fingerprints, also those that a lack may explain
   std::set<std::string> lacks;
+  uint64_t skipped_count = 0;
 };
 
 // The verdict on a run, and what was recorded about it. sim/cli/runner/packing.cpp lists the fields

@@ -42,9 +42,12 @@ std::string TraceLine::text() const {
     case kCommit: return fmt::format("commits {}: {}", entry_text(), words);
     case kRepeats: return fmt::format("... {} more like those above", count);
     case kOmission: return fmt::format("... {} lines in between", count);
-    default: return words;
+    default: break;
   }
+  return (kind == kFaultEnd ? "ends: " : "") + (fault_id ? fault_label() + " " : "") + words;
 }
+
+std::string TraceLine::fault_label() const { return fmt::format("fault {}:", fault_id.value()); }
 
 std::string to_string(const TraceLine& line) {
   return fmt::format("{:>10} ms  {:<9} {}", ms_text(line.at.time_since_epoch().count()),

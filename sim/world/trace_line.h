@@ -5,6 +5,7 @@
 #include <compare>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -55,6 +56,7 @@ struct TraceLine {
     kPortRequest,    // a client sends a request to the port for Redis or HTTP
     kConnectionEnd,  // a client loses a connection
     kFileLoss,       // see ProgramRecord::Loss
+    kFaultEnd,       // the fault that `words` describes is over
     kDelay,          // a thread is delayed
     kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
@@ -82,6 +84,7 @@ struct TraceLine {
   uint64_t ordinal = 0;
   // Empty unless a program has written some of the line before `at`. See output_pieces.h.
   std::vector<Piece> pieces = {};
+  std::optional<int64_t> fault_id = {};  // of the planned fault that `words` describes
 
   void move_to(const StoryPlace& place) {
     at = place.at;
@@ -100,6 +103,8 @@ struct TraceLine {
   std::string entry_text() const;
   std::string effects_text() const;
   std::string text() const;
+  // Such as "fault 3:". REQUIRES: there is a `fault_id`.
+  std::string fault_label() const;
 };
 
 // Formats a line in three columns: the time, whom it is about, and its text.

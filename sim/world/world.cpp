@@ -87,11 +87,12 @@ RunResult World::result_with_follow_up() {
   RunResult ended = result_;
   const uint64_t last_event = event_count_ + static_cast<uint64_t>(spec_.params.event_count_max());
   spec_.trail = nullptr;
-  ended.violation->message += cluster_->follow_up([&] {
+  const std::string later = cluster_->follow_up([&] {
     if (queue_.empty() || event_count_ >= last_event || oracles_.limit()) return false;
     dispatch(queue_.pop());
     return true;
   });
+  ended.violation->message += FailureText::sentence(later);
   return ended;
 }
 

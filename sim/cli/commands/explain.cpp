@@ -37,7 +37,7 @@ int tell_run_without_violation(const Overview& overview, sim::RunResult result,
   sim::apply_expectations(scenario, result);
   std::string text = "no checker has found a violation";
   if (result.violation) {
-    text += ", but an expectation does not hold: " + result.violation->message;
+    text += ", but an expectation does not hold: " + result.violation->message.text();
   } else if (!result.reason.empty()) {
     text += ", but " + result.reason;
   }

@@ -116,7 +116,7 @@ void print_json(const ShrinkResult& result, const Size& before, const Size& afte
   };
   const sim::Json all = sim::Json::object(
       {{"fingerprint", fingerprint(result.after)},
-       {"message", message_of(result.after)},
+       {"message", message_of(result.after).text()},
        {"before", size_json(before)},
        {"after", size_json(after)},
        {"minimal", result.minimal},
@@ -150,7 +150,7 @@ std::string keep_failed_expectation(const sim::Scenario& scenario, const RunSpec
       "an expectation does not hold: {}. Shrinking cannot show why, because it would remove what "
       "the expectation needs. Of all expectations, it can keep only never_seen. To follow this "
       "run, use `{} run` with --trace text",
-      message_of(result), program_name());
+      message_of(result).text(), program_name());
 }
 
 }  // namespace

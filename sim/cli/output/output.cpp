@@ -49,7 +49,7 @@ int exit_code(const RunResult& result) {
   return result.violates(sim::Oracle::kSetup) ? kExitUsage : exit_code(result.verdict);
 }
 
-const std::string& message_of(const RunResult& result) {
+sim::FailureText message_of(const RunResult& result) {
   return result.violation ? result.violation->message : result.reason;
 }
 
@@ -58,7 +58,7 @@ namespace {
 Json json_of_violation(const Violation& violation) {
   return Json::object(
       {{"oracle", name_of(violation.oracle)},
-       {"message", violation.message},
+       {"message", violation.message.text()},
        {"event", violation.event},
        {"fingerprint", fingerprint(violation)},
        {"id", sim::failure_id(name_of(violation.oracle), violation.aliases.empty()

@@ -39,7 +39,7 @@ int exit_code(const sim::RunResult& result);
 std::string& program_name();
 
 // Returns the message of the violation, or else the reason.
-const std::string& message_of(const sim::RunResult& result);
+sim::FailureText message_of(const sim::RunResult& result);
 // Returns the violation as a JSON object, or null.
 Json violation_json(const sim::RunResult& result);
 

@@ -58,7 +58,7 @@ std::string verdict_line(const sim::RunResult& result) {
 }
 
 std::string failure_text(sim::RunResult::Verdict verdict, std::string_view fingerprint,
-                         uint64_t seed, std::string_view message) {
+                         uint64_t seed, const sim::FailureText& message) {
   return headline(verdict == sim::RunResult::Verdict::kViolation ? "FAIL" : "UNSURE",
                   exit_code(verdict),
                   fmt::format("seed {}: {}", seed, sim::failure_name(fingerprint))) +

@@ -24,6 +24,6 @@ std::string verdict_line(int exit_code, std::string_view text);
 std::string verdict_line(const sim::RunResult& result);
 // The name of a failure, the seed that shows it, and its message.
 std::string failure_text(sim::RunResult::Verdict verdict, std::string_view fingerprint,
-                         uint64_t seed, std::string_view message);
+                         uint64_t seed, const sim::FailureText& message);
 
 }  // namespace tally::tools

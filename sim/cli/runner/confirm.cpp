@@ -108,7 +108,7 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
                                 ? kWordingForPrograms.after_violation(*result.violation)
                                 : "";
   trial.failure =
-      fmt::format("{}  {}\n{}replay: {}\n", head, message_of(result), help + offer, replay);
+      fmt::format("{}  {}\n{}replay: {}\n", head, message_of(result).text(), help + offer, replay);
   trial.shown_failure = sim::wrapped_lines(program_name() + ": " + head) +
                         sim::message_text(message_of(result)) + sim::wrapped_lines(help) + offer +
                         labelled_command("replay", replay);
@@ -141,14 +141,16 @@ sim::RunSpec without_harsh_disk(sim::RunSpec spec) {
   return spec;
 }
 
-std::string harsh_disk_text(const std::string& failure, const sim::RunResult& mild) {
-  if (fingerprint(mild) == failure)
-    return " [does not need disk.harsh: it also happens on a disk like ext4]";
-  if (mild.is_unsupported()) return " [may need disk.harsh: the run without it is unsupported]";
-  return fmt::format(
-      " [needs disk.harsh: on a disk like ext4, this run ends with '{}'; "
-      "`harsh_disk: false` in the cluster file keeps seeds from drawing it]",
-      fingerprint(mild));
+sim::FailureText harsh_disk_text(const std::string& failure, const sim::RunResult& mild) {
+  const std::string need =
+      fingerprint(mild) == failure ? "does not need disk.harsh: it also happens on a disk like ext4"
+      : mild.is_unsupported()
+          ? "may need disk.harsh: the run without it is unsupported"
+          : fmt::format(
+                "needs disk.harsh: on a disk like ext4, this run ends with '{}'; "
+                "`harsh_disk: false` in the cluster file keeps seeds from drawing it",
+                fingerprint(mild));
+  return sim::FailureText::sentence("[" + need + "]", "");
 }
 
 std::shared_ptr<const sim::TestRun> run_calm_test(const sim::Subject& subject) {

@@ -27,7 +27,7 @@ sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
 sim::RunSpec without_harsh_disk(sim::RunSpec spec);
 // Says whether the failure with this fingerprint needs the harsh disk. `mild` is how the run ends
 // without it. The text continues the violation's message.
-std::string harsh_disk_text(const std::string& failure, const sim::RunResult& mild);
+sim::FailureText harsh_disk_text(const std::string& failure, const sim::RunResult& mild);
 
 // Every shard, and every other command, makes the same run without faults.
 inline constexpr uint64_t kCalmSeed = 1;

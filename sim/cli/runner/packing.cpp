@@ -27,14 +27,18 @@ void list_fields(auto& each, sim::RunResult& run) {
 }
 
 void list_fields(auto& each, sim::TestRun& test) {
-  each(test.length, test.call_count, test.uses_loopback, test.is_cut_short, test.failed,
-       test.lacks);
+  each(test.length, test.call_count, test.uses_loopback, test.is_cut_short, test.failed, test.lacks,
+       test.skipped_count);
 }
 void list_fields(auto& each, sim::Scene& scene) { each(scene.at); }
 void list_fields(auto& each, sim::StepRow& row) { each(row.count, row.faults); }
 void list_fields(auto& each, sim::Violation& found) {
   each(found.oracle, found.clause, found.message, found.event, found.requests, found.entry,
-       found.aliases, found.known_as, found.offered_text);
+       found.aliases, found.short_clause, found.known_as, found.offered_text);
+}
+void list_fields(auto& each, sim::FailureText& text) { each(text.headline, text.evidence); }
+void list_fields(auto& each, sim::FailureText::Line& line) {
+  each(line.mark, line.words, line.quote);
 }
 void list_fields(auto& each, sim::InvolvedRequest& request) {
   each(request.client, request.invoke_ns, request.return_ns, request.words);

@@ -40,13 +40,13 @@ JunitCase violation_case(const sim::SweepRecord& record, const FailureKind& runs
   if (const auto told = record.stories.find(shown->kind); told != record.stories.end()) {
     story = story_text(told->first, told->second);
   }
-  return {"violations", shown->kind, JunitCase::kFailure, first_line(shown->message),
+  return {"violations", shown->kind, JunitCase::kFailure, first_line(shown->message.text()),
           fmt::format("{} of {} failed in this way{}.\nseed {}: {}\nreplay: {}\n{}",
                       with_commas(runs.size()), counted(record.seed_count, "run"),
                       record.fail_without_faults.contains(shown->kind)
                           ? ", and so did the run without faults"
                           : "",
-                      shown->seed, shown->message, shown->replay, story)};
+                      shown->seed, shown->message.text(), shown->replay, story)};
 }
 
 // Many CI systems show a skipped case in green, so runs that prove nothing are an error.
@@ -56,13 +56,14 @@ JunitCase inconclusive_case(const sim::SweepRecord& record, const FailureKind& r
   std::string details =
       fmt::format("{} of {} had the verdict {}, which says nothing about the system.\n",
                   with_commas(runs.size()), counted(record.seed_count, "run"), shortest.kind);
-  std::set<std::string_view> reasons;
+  std::set<std::string> reasons;
   for (const sim::FailedRun* run : runs) {
-    if (reasons.size() == kReasonsMax || !reasons.insert(run->message).second) continue;
-    details += fmt::format("seed {}: {}\nreplay: {}\n", run->seed, run->message, run->replay);
+    if (reasons.size() == kReasonsMax || !reasons.insert(run->message.text()).second) continue;
+    details +=
+        fmt::format("seed {}: {}\nreplay: {}\n", run->seed, run->message.text(), run->replay);
   }
-  return {"inconclusive", shortest.kind + " runs", JunitCase::kError, first_line(shortest.message),
-          details};
+  return {"inconclusive", shortest.kind + " runs", JunitCase::kError,
+          first_line(shortest.message.text()), details};
 }
 
 JunitCase property_case(const sim::Property& property) {

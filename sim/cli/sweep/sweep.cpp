@@ -201,9 +201,10 @@ class Sweep {
     const std::string offer =
         violation && !options_.subject.source.command ? wording_.after_violation(*violation) : "";
     if (options_.is_verbose) {
-      return sim::wrapped_lines(fmt::format(
-                 "seed {}: {}: {}{}\n  commit {}{}\n", run.seed, to_string(run.verdict),
-                 violation ? run.kind + "\n  " : "", run.message, commit_id(), level_text(spec))) +
+      return sim::wrapped_lines(fmt::format("seed {}: {}: {}{}\n  commit {}{}\n", run.seed,
+                                            to_string(run.verdict),
+                                            violation ? run.kind + "\n  " : "", run.message.text(),
+                                            commit_id(), level_text(spec))) +
              labelled_command("  replay", run.replay) + offer;
     }
     if (!novelties_.is_new(run)) return {};

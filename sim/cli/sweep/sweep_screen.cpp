@@ -217,7 +217,7 @@ std::string last_line(const sim::SweepRecord& record, int code, uint64_t distinc
 
 bool Novelties::is_new(const sim::FailedRun& run) {
   // Other verdicts have no fingerprint that would tell their causes apart.
-  std::string reason = run.verdict == sim::RunResult::Verdict::kViolation ? "" : run.message;
+  std::string reason = run.verdict == sim::RunResult::Verdict::kViolation ? "" : run.message.text();
   std::erase_if(reason, [](char c) { return (c >= '0' && c <= '9') || c == ','; });
   std::set<std::string>& told = reasons_[run.kind];
   return told.size() < kListedMax && told.insert(reason).second;

@@ -188,17 +188,15 @@ class StoryTeller {
           if (result.violation && caption.is_shrunken) {
             parent.write(short_story_text(spec, result, world.story()));
             // The requests and log lines that follow in the message are in the story.
-            const std::vector<std::string> lines = sim::message_lines(result.violation->message);
-            const bool quotes = lines.size() > 1 && !result.violates(sim::Oracle::kTest) &&
-                                (lines[0].ends_with(':') || lines[0].ends_with('.'));
-            parent.write(sim::message_text(quotes ? lines[0].substr(0, lines[0].size() - 1)
-                                                  : result.violation->message));
+            const sim::FailureText& message = result.violation->message;
+            parent.write(sim::message_text(result.violates(sim::Oracle::kTest) ? message
+                                                                               : message.headline));
           } else if (result.violation) {
             parent.write(explain_text(spec, result, world.story(), kStoryLinesMax));
           } else {
             sim::apply_expectations(scenario, result);
             parent.write(result.violation ? fmt::format("an expectation does not hold: {}\n",
-                                                        result.violation->message)
+                                                        result.violation->message.text())
                                           : fmt::format("repeated, the run has the verdict {}\n",
                                                         sim::to_string(result.verdict)));
           }

@@ -74,8 +74,8 @@ void run_check(Programs& programs, const HistoryText& history, RunResult& result
     return programs.findings.give_up("the check program fails, and the simulator lacks " +
                                      json_string(machine.lacks().begin()->first));
   }
-  programs.findings.report(failed_check(
-      fmt::format("it {}{}", exit ? exit_text_of(*exit) : "does not end", log.last_words({}))));
+  programs.findings.report(
+      failed_check("it " + (exit ? exit_text_of(*exit) : "does not end") + log.last_words({})));
 }
 
 }  // namespace tally::sim

@@ -308,27 +308,29 @@ class DrivenClients final : public ProgramClients {
     if (findings_.failure()) return;
     if (model_->traits().explains_stalls) findings_.report_all(check().findings);
     if (std::optional<Finding> finding = final_requests_->complaint()) {
-      finding->message.insert(0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
-                                             programs_.setup.recovers_within / ms(1)));
+      finding->message.headline.insert(
+          0, fmt::format("after {} ms (recovers_within_ms) without faults, ",
+                         programs_.setup.recovers_within / ms(1)));
       if (finding->oracle == Oracle::kLiveness)
-        finding->message += ". The last attempt: " + last_attempt_;
+        finding->message += FailureText::sentence("The last attempt: " + last_attempt_);
       return findings_.report(*finding);
     }
     findings_.report(
         {Oracle::kLiveness, kNoService,
-         fmt::format("client {} is not served within {} ms (recovers_within_ms), although no fault "
-                     "is left. Its last attempt: {}{}",
-                     prober(), programs_.setup.recovers_within / ms(1), printable(last_attempt_),
-                     clients_.counts().ok > 0 ? "" : advice_if_never_served())});
+         fmt::format(
+             "client {} is not served within {} ms (recovers_within_ms), although no fault is left",
+             prober(), programs_.setup.recovers_within / ms(1)) +
+             FailureText::sentence("Its last attempt: " + printable(last_attempt_)) +
+             (clients_.counts().ok > 0 ? "" : advice_if_never_served())});
   }
 
-  std::string advice_if_never_served() const {
-    std::string advice;
+  FailureText advice_if_never_served() const {
+    FailureText advice;
     for (const Program* one : programs_.all) {
       if (advice.empty() && one->number() < programs_.node_count())
         advice = one->advice_if_silent();
     }
-    return advice + ". Check that the servers listen on {ip} or 0.0.0.0";
+    return advice + FailureText::sentence("Check that the servers listen on {ip} or 0.0.0.0");
   }
 
   Programs& programs_;

@@ -77,8 +77,9 @@ class FreeClients final : public ProgramClients {
     programs_.findings.report(
         {Oracle::kLiveness, kClientHangs,
          fmt::format("client {} still runs {} ms (recovers_within_ms) after the end of the faults "
-                     "and of its input{}",
-                     client, programs_.setup.recovers_within / ms(1), one.program->last_words())});
+                     "and of its input",
+                     client, programs_.setup.recovers_within / ms(1)) +
+             one.program->last_words()});
   }
 
   void judge(RunResult& result, Story* /*story*/) override {
@@ -141,8 +142,8 @@ class FreeClients final : public ProgramClients {
     if (!exit || (exit->code == 0 && exit->signal == 0)) return;
     programs_.findings.report({Oracle::kClient,
                                kClientFails,
-                               fmt::format("client {} {}{}{}", client, program.exit_text(),
-                                           program.last_words(), program.advice_if_starting()),
+                               fmt::format("client {} {}", client, program.exit_text()) +
+                                   program.last_words() + program.advice_if_starting(),
                                {},
                                program.parting_symptom()});
   }

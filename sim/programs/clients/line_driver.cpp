@@ -69,7 +69,7 @@ class LineDriver final : public Driver {
           fmt::format("a client {}, and is started again", program_.exit_text()));
       if (std::exchange(is_waiting_, false)) {
         answer_ = {Call::Status::kUnknown,
-                   "the client " + program_.exit_text() + program_.last_words()};
+                   "the client " + program_.exit_text() + program_.last_words().text()};
       }
     }
     return {std::exchange(answer_, std::nullopt), next};
@@ -82,7 +82,7 @@ class LineDriver final : public Driver {
     return {Call::Status::kUnknown,
             fmt::format("the client prints no answer in time, and is killed{}{}",
                         has_any_printed_ ? "" : " (does it flush its output after each line?)",
-                        program_.last_words())};
+                        program_.last_words().text())};
   }
 
  private:
@@ -103,13 +103,13 @@ class LineDriver final : public Driver {
     if (++exit_count_ < 3 || has_any_printed_ || programs_.now() < programs_.calm_until()) {
       return;
     }
-    programs_.findings.report(
-        {Oracle::kClient,
-         kClientFails,
-         fmt::format("no client has ever answered, and client {} again {}{}", client_,
-                     program_.exit_text(), program_.last_words() + program_.advice_if_starting()),
-         {},
-         program_.parting_symptom()});
+    programs_.findings.report({Oracle::kClient,
+                               kClientFails,
+                               fmt::format("no client has ever answered, and client {} again {}",
+                                           client_, program_.exit_text()) +
+                                   program_.last_words() + program_.advice_if_starting(),
+                               {},
+                               program_.parting_symptom()});
   }
 
   void on_output(std::string_view line) {

@@ -175,7 +175,8 @@ class TemplateClients final : public ProgramClients {
       return programs_.findings.report(
           {Oracle::kClient,
            "a test command fails",
-           fmt::format("on n{}, {}", command.node + 1, errand.failure_text()),
+           fmt::format("on {}, ", programs_.name_of(programs_.who(command.node))) +
+               errand.failure_text(),
            {},
            errand.is_too_slow() ? command.name + ": has not ended" : errand.symptom()});
     }

@@ -222,8 +222,9 @@ class MachineReader : public FieldReader {
         refuse(field, printable(image->name) +
                           " has neither ENTRYPOINT nor CMD; give a whole command in `run`");
     }
-    return start_of(field, arguments, launch,
-                    entrypoint_advice({.arguments = arguments, .image = launch.start.image}));
+    return start_of(
+        field, arguments, launch,
+        entrypoint_advice({.arguments = arguments, .image = launch.start.image}).text());
   }
 
   ImagePtr open_image_in(const std::string& field, const std::string& name, bool is_root) {

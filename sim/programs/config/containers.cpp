@@ -59,7 +59,7 @@ std::vector<std::string> image_command(const ImageConfig& config, std::vector<st
   return all;
 }
 
-std::string entrypoint_advice(const ProgramStart& run) {
+FailureText entrypoint_advice(const ProgramStart& run) {
   if (!run.image || run.image->config.entrypoint.empty() || run.arguments.empty()) return {};
   const std::vector<std::string>& entrypoint = run.image->config.entrypoint;
   // A whole command may begin with it too, with or without its folder.
@@ -67,10 +67,10 @@ std::string entrypoint_advice(const ProgramStart& run) {
     return a == b || a.ends_with("/" + b) || b.ends_with("/" + a);
   };
   if (std::ranges::mismatch(entrypoint, run.arguments, is_same).in1 == entrypoint.end()) return {};
-  return fmt::format(
-      ". `run` skips the image's ENTRYPOINT {}; to pass its words to ENTRYPOINT, as `docker run` "
+  return FailureText::sentence(fmt::format(
+      "`run` skips the image's ENTRYPOINT {}; to pass its words to ENTRYPOINT, as `docker run` "
       "does, begin them with \"-- \"",
-      excerpt(fmt::to_string(fmt::join(entrypoint, " "))));
+      excerpt(fmt::to_string(fmt::join(entrypoint, " ")))));
 }
 
 std::string image_program_error(const Launch& launch, const std::string& name) {
@@ -158,7 +158,8 @@ std::string image_start_error(const ClusterSetup& setup) {
                          setup.node_names[static_cast<size_t>(launch - setup.nodes.data())], error);
     }
     if (!error.empty())
-      return printable(launch->start.image->name + ": " + error) + entrypoint_advice(launch->start);
+      return printable(launch->start.image->name + ": " + error) +
+             entrypoint_advice(launch->start).text();
   }
   return {};
 }

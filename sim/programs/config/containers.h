@@ -18,7 +18,7 @@ std::vector<std::string> image_command(const ImageConfig& config, std::vector<st
 
 // Returns sentences to append to the message about a failed start of `run`, if that command skips
 // its image's ENTRYPOINT, and otherwise "". Keep them out of symptoms, which stored files match.
-std::string entrypoint_advice(const ProgramStart& run);
+FailureText entrypoint_advice(const ProgramStart& run);
 
 // Returns why the launch's image cannot run this program, or "".
 std::string image_program_error(const Launch& launch, const std::string& name);

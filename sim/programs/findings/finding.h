@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "sim/page/cycle.h"
+#include "sim/plan/failure_text.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/workload/calls/call_history.h"
 #include "sim/world/scene.h"
@@ -38,7 +39,7 @@ struct Finding {
 
   Oracle oracle;
   std::string rule;  // a clause of the oracle, or the user's name for a rule or an assertion
-  std::string message;
+  FailureText message;
   std::vector<size_t> calls = {};  // that show it, as positions in the history
   // What tells breaches of one rule apart, in words that other runs share.
   std::string symptom = {};

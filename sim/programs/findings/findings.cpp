@@ -11,28 +11,10 @@
 #include "sim/programs/findings/names.h"
 
 namespace tally::sim {
-namespace {
-
-// Names the node where it first begins a clause.
-void add_node_name(std::string& message, size_t id, const std::string& name) {
-  const std::string word = fmt::format("n{}", id);
-  for (size_t at = 0; (at = message.find(word, at)) != message.npos; at += word.size()) {
-    const std::string_view before(message.data(), at);
-    const char after = message[at + word.size()];
-    if ((after != ' ' && after != ':' && after != ',') ||
-        !(before.empty() || before.ends_with(", ") || before.ends_with("; ") ||
-          before.ends_with("on ") || before.ends_with("of ")))
-      continue;
-    message.replace(at, word.size(), fmt::format("{} ({})", printable(name), word));
-    return;
-  }
-}
-
-}  // namespace
 
 std::string fit_for_verdict(std::string_view text) {
-  constexpr size_t kBytesMax = 2000;
-  return printable(text.substr(0, kBytesMax)) + (text.size() > kBytesMax ? "..." : "");
+  return printable(text.substr(0, kVerdictBytesMax)) +
+         (text.size() > kVerdictBytesMax ? "..." : "");
 }
 
 std::string clause_from(std::string_view text) {
@@ -112,33 +94,33 @@ void Findings::report_independent(const std::vector<Finding>& findings) {
   }
 }
 
-std::string Findings::message_of(const Finding& finding) const {
+FailureText Findings::message_of(const Finding& finding) const {
   constexpr size_t kQuotedMax = 8;
-  std::string message =
-      is_about_answers(finding.oracle) ? fit_for_verdict(finding.message) : finding.message;
-  for (size_t i = 0; i < node_names_.size(); ++i) add_node_name(message, i + 1, node_names_[i]);
+  FailureText message = is_about_answers(finding.oracle) ? finding.message.cleaned(kVerdictBytesMax)
+                                                         : finding.message;
   size_t count = 0;
   for (const size_t index : std::set(finding.calls.begin(), finding.calls.end())) {
     if (finding.quotes == Finding::Quotes::kNone || ++count > kQuotedMax) break;
     const ClientCall& one = history_[index];
     const bool names_node = finding.quotes == Finding::Quotes::kWithNodes && one.node;
     const char* outcome = one.status == Call::Status::kFailed ? "failed" : "unknown";
-    message +=
-        fmt::format("{} client {}'s {}{} → {} ({} to {} ms)", count == 1 ? ":" : ";", one.client,
-                    one.request, names_node ? fmt::format(" at n{}", *one.node + 1) : "",
+    message += FailureText::sentence(
+        fmt::format("client {}'s {}{} → {} ({} to {} ms)", one.client, one.request,
+                    names_node ? fmt::format(" at n{}", *one.node + 1) : "",
                     one.is_answered() ? answer_text(one.result.value_or("ok")) : outcome,
-                    ms_text(one.invoke_time), ms_text(end_of(one).time_since_epoch().count()));
+                    ms_text(one.invoke_time), ms_text(end_of(one).time_since_epoch().count())),
+        count == 1 ? ":" : ";");
   }
   const auto is_listed = [&](const std::string& name) {
     return allowances_.admitted.contains(name);
   };
   if (std::ranges::any_of(names_to_admit(finding), is_listed)) {
-    message += harms_late_write(finding, history_)
-                   ? ". The file admits this, but not for a write that was sent after healing"
-                   : ". The file admits this, but only after a fault that may cause it";
+    message += FailureText::sentence(
+        harms_late_write(finding, history_)
+            ? "The file admits this, but not for a write that was sent after healing"
+            : "The file admits this, but only after a fault that may cause it");
   }
-  if (message.ends_with('\n')) message.pop_back();
-  return printable(message);
+  return message.cleaned();
 }
 
 Violation Findings::violation_of(const Finding& finding) const {

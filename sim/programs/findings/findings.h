@@ -52,8 +52,6 @@ class Findings {
   // While the run goes on, a second failure is most likely a consequence of the first. From now on,
   // a known one gives way to one that is new.
   void end_run() { has_run_ended_ = true; }
-  // Messages then say which service each node is.
-  void name_nodes(std::vector<std::string> names) { node_names_ = std::move(names); }
   // Call this after the last report.
   void conclude(RunResult& result);
 
@@ -77,7 +75,7 @@ class Findings {
  private:
   std::string admitted_as(const Finding& finding) const;
   std::string known_as(const Finding& finding) const;
-  std::string message_of(const Finding& finding) const;
+  FailureText message_of(const Finding& finding) const;
   Violation violation_of(const Finding& finding) const;
   void fail_with(const Finding& finding);
 
@@ -89,12 +87,12 @@ class Findings {
   std::vector<Violation> also_;
   std::optional<Finding> outlived_;  // the first known one that has not ended the run
   std::map<std::string, uint64_t> remarks_;
-  std::vector<std::string> node_names_;
   std::string doubt_;
   std::string vacuity_;
   bool has_run_ended_ = false;
 };
 
+inline constexpr size_t kVerdictBytesMax = 2000;
 // These make a program's own words fit for a verdict, and for the name of a failure.
 std::string fit_for_verdict(std::string_view text);
 std::string clause_from(std::string_view text);

@@ -76,7 +76,7 @@ bool read_assertion(Programs& programs, Who who, const Datum& assertion) {
                   place_and_details(assertion));
   programs.say(who, fit_for_verdict(text));
   programs.findings.report(
-      {Oracle::kAssertion, message, fmt::format("{}: {}", to_string(who), text)});
+      {Oracle::kAssertion, message, fmt::format("{}: {}", programs.name_of(who), text)});
   return true;
 }
 
@@ -153,7 +153,7 @@ bool read_broken_rule(Programs& programs, Who who, std::string_view line, bool i
   std::optional<Finding> finding = object ? broken_rule_of(*object, {}) : std::nullopt;
   if (!finding) return false;
   programs.say(who, "finds a rule broken: " + finding->rule);
-  finding->message.insert(0, to_string(who) + ": ");
+  finding->message.headline.insert(0, programs.name_of(who) + ": ");
   programs.findings.report(*finding);
   return true;
 }

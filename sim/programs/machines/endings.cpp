@@ -164,7 +164,7 @@ void take_report(const RuntimeReport& report, Ending& end) {
   LogQuote quote(report.message[0]);
   if (report.message.size() > 1) quote.add(report.message[1]);
   end.kind = std::max(end.kind, Ending::Kind::kAbort);
-  end.message = quote.text();
+  end.message = quote.lines();
   end.symptom = quote.symptom();
   if (report.stack.frames.empty()) return;
   end.scene.stacks = {report.stack};
@@ -243,7 +243,7 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
     end.began_at = std::min(end.began_at, lines[report->first_line].at);
   }
   if (line) {
-    end.message = quote_from(lines, *line).text();
+    end.message = quote_from(lines, *line).lines();
     add_part(end.symptom, quote_from(lines, *line).symptom());
     end.began_at = std::min(end.began_at, lines[*line].at);
   }
@@ -253,7 +253,9 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
         (!end.is_crash() && at - one.at <= kShutdownTime && is_error_line(one.text));
     return is_reason && has_any(one.text, kDiskErrors);
   });
-  if (end.is_crash() && has_any(end.message, kDefects)) end.kind = Ending::Kind::kDefect;
+  const auto names_defect = [](const std::string& one) { return has_any(one, kDefects); };
+  if (end.is_crash() && std::ranges::any_of(end.message, names_defect))
+    end.kind = Ending::Kind::kDefect;
   if (!end.is_crash()) pass_on();
   if (end.symptom.empty()) end.symptom = parting_words(lines, at);
   if (!end.scene.stacks.empty()) add_part(end.symptom, top_frames_text(end.scene.stacks[0]));

@@ -27,8 +27,8 @@ struct Ending {
 
   Kind kind = Kind::kExit;
   std::string program = {};
-  std::string how = {};      // such as "dies of the signal 11"
-  std::string message = {};  // the fatal one, or ""
+  std::string how = {};                   // such as "dies of the signal 11"
+  std::vector<std::string> message = {};  // the lines of the fatal one, if any
   // What tells it from others, in words that other runs share. For kExit, it may be empty.
   std::string symptom = {};
   VirtualTime began_at{};  // with the first of its last words
@@ -37,6 +37,7 @@ struct Ending {
 
   bool is_crash() const { return kind != Kind::kExit; }
   std::string text() const { return program + " " + how; }
+  std::string first_line() const { return message.empty() ? "" : message.front(); }
 };
 
 // Such as "exits with the code 1".

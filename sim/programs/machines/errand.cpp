@@ -64,15 +64,16 @@ void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
   const std::string failure = fmt::format("{} {}", rules_.name, how);
   last_failure_ = failure + output_text();
   last_symptom_ = symptom_or(exit ? how : "has not ended");
-  programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_);
+  programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_.text());
   // Each attempt costs the start of a program, so the pauses double, up to two election timeouts.
   const uint64_t doublings = std::min<uint64_t>(failure_count_++, 4);
   due_at_ = now + programs_.setup.election_timeout / 8 * (int64_t{1} << doublings);
 }
 
-std::string Errand::output_text() const {
+FailureText Errand::output_text() const {
   if (last_lines_.empty()) return ", without any output";
-  return printable(fmt::format(". Its output: {}", fmt::join(last_lines_, " | ")));
+  return FailureText::quoting("Its output:", std::vector(last_lines_.begin(), last_lines_.end()))
+      .cleaned();
 }
 
 // A command's last error says most, because it often begins with warnings.
@@ -89,7 +90,7 @@ std::string Errand::symptom() const {
   return failure_count_ > 0 ? last_symptom_ : symptom_or("has not ended");
 }
 
-std::string Errand::failure_text() const {
+FailureText Errand::failure_text() const {
   if (failure_count_ > 0) return last_failure_;
   return printable(rules_.name) + " has not ended" + output_text();
 }

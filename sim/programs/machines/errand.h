@@ -34,14 +34,14 @@ class Errand {
   // Returns true if the last attempt that has ended was killed for its time.
   bool is_too_slow() const { return is_too_slow_; }
   // Says why it has not succeeded, such as "the probe exits with the code 1. Its output: ...".
-  std::string failure_text() const;
+  FailureText failure_text() const;
   // The same in words that other runs share.
   std::string symptom() const;
 
  private:
   void on_line(std::string_view line, const OutputWrites& writes);
   void end_attempt(Time now, const std::optional<ProgramExit>& exit);
-  std::string output_text() const;
+  FailureText output_text() const;
   std::string symptom_or(const std::string& how) const;
 
   Programs& programs_;
@@ -54,7 +54,7 @@ class Errand {
   bool is_too_slow_ = false;
   uint64_t failure_count_ = 0;
   std::deque<std::string> last_lines_;  // of the newest attempt
-  std::string last_failure_;
+  FailureText last_failure_;
   std::string last_symptom_;
 };
 

@@ -152,11 +152,11 @@ uint64_t Program::contact_count() const {
   return count;
 }
 
-std::string Program::advice_if_silent() const {
+FailureText Program::advice_if_silent() const {
   return recorder_.answered_at() >= started_at_ ? "" : entrypoint_advice_;
 }
 
-std::string Program::advice_if_starting() const {
+FailureText Program::advice_if_starting() const {
   return programs_.now() - started_at_ < programs_.setup.starts_within ? advice_if_silent() : "";
 }
 

@@ -40,12 +40,12 @@ class Program {
   // Such as "exits with the code 1".
   std::string exit_text() const;
   // See ProgramLog.
-  std::string last_words() const { return log_.last_words(end_began_at()); }
+  FailureText last_words() const { return log_.last_words(end_began_at()); }
   std::string last_complaint() const { return log_.last_complaint(end_began_at()); }
   // See entrypoint_advice(). The first is "" once the program has answered a client since its
   // start, and the second also once its time to start is over.
-  std::string advice_if_silent() const;
-  std::string advice_if_starting() const;
+  FailureText advice_if_silent() const;
+  FailureText advice_if_starting() const;
   // What tells this exit from others, in words that other runs share: by the first error, as fits a
   // server, and by the last words, as fits a client.
   std::string symptom() const { return symptom_since(end_began_at(), exit_text()); }
@@ -109,7 +109,7 @@ class Program {
   decltype(MachineOptions::on_delay) delay_listener_;
   decltype(MachineOptions::on_busy) busy_listener_;
   VirtualTime started_at_;
-  std::string entrypoint_advice_;  // for the command of the last start
+  FailureText entrypoint_advice_;  // for the command of the last start
   Endings endings_;
   Ending last_ending_;
   std::optional<Ending> last_crash_;

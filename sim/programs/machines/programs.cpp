@@ -42,6 +42,11 @@ Who Programs::who(uint32_t number) const {
   return number < node_count() ? Who::node(number + 1) : Who::client(number - node_count());
 }
 
+std::string Programs::name_of(Who who) const {
+  if (who.kind != Who::kNode || !setup.has_project()) return to_string(who);
+  return fmt::format("{} ({})", printable(setup.host_name(who.number - 1)), to_string(who));
+}
+
 void Programs::say(Who who, std::string_view text, TraceLine::Kind kind) const {
   if (narrator == nullptr) return;
   narrator->write_line(

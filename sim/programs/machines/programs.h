@@ -49,6 +49,8 @@ struct Programs {
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // `number` is that of the machine.
   Who who(uint32_t number) const;
+  // For verdicts. People know the nodes of a project by their services, as in "db (n1)".
+  std::string name_of(Who who) const;
   void say(Who who, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const;
   void say(uint32_t number, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const {
     say(who(number), text, kind);

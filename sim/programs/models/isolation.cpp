@@ -22,11 +22,11 @@ Finding finding_of(const Anomaly& anomaly, const TransactionHistory& history,
   for (size_t number = 0; const size_t index : anomaly.transactions) {
     const ClientCall& call = calls[index];
     const std::string begin = ms_text(call.invoke_time);
-    finding.message += fmt::format(
-        ". T{} is client {}'s {} ({} ms)", ++number, call.client, history.text_of(index),
-        call.return_time ? begin + " to " + ms_text(*call.return_time) : "from " + begin);
+    finding.message += FailureText::sentence(fmt::format(
+        "T{} is client {}'s {} ({} ms)", ++number, call.client, history.text_of(index),
+        call.return_time ? begin + " to " + ms_text(*call.return_time) : "from " + begin));
   }
-  for (const CycleLink& link : anomaly.cycle) finding.message += ". " + link.reason;
+  for (const CycleLink& link : anomaly.cycle) finding.message += FailureText::sentence(link.reason);
   const std::map<std::string, Harm> harms = {{"G-single-realtime", Harm::kStaleRead},
                                              {"garbage read", Harm::kNeverWritten},
                                              {"duplicate elements", Harm::kAppliedTwice}};

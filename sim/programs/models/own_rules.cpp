@@ -55,7 +55,7 @@ std::unique_ptr<Model> make_own_rules(const ModelOptions& options) {
   return std::make_unique<OwnRulesModel>(options);
 }
 
-Finding failed_check(std::string message) {
+Finding failed_check(FailureText message) {
   return {Oracle::kClient, kCheckFails, std::move(message)};
 }
 

@@ -13,6 +13,6 @@ namespace tally::sim {
 std::optional<Finding> broken_rule_of(const Datum& object, const HistoryText& history);
 // Reads all that a check program has printed.
 Checked read_check_output(const std::string& output, const HistoryText& history);
-Finding failed_check(std::string message);
+Finding failed_check(FailureText message);
 
 }  // namespace tally::sim

@@ -74,13 +74,14 @@ std::string FailureWatch::exit_symptom(const Ending& end, const std::string& err
 }
 
 Finding FailureWatch::finding_of(const Marked& marked) const {
+  FailureText says = FailureText::quoting("", marked.quote.lines());
+  says.headline =
+      fmt::format("{} {} {}", name_, marked.path.empty() ? "prints" : "writes to " + marked.path,
+                  marked.matched.empty() ? "a sanitizer's report" : "a text of fails_when");
   return {
       .oracle = Oracle::kProcess,
       .rule = marked.matched.empty() ? "a sanitizer reports an error" : "a server prints a failure",
-      .message = fmt::format(
-          "{} {} {}{}{}", name_, marked.path.empty() ? "prints" : "writes to " + marked.path,
-          marked.matched.empty() ? "" : "a text of fails_when: ", marked.quote.text(),
-          program_.advice_if_starting()),
+      .message = says + program_.advice_if_starting(),
       .symptom = marked.symptom(),
       .scene = Scene{marked.at, program_.number()}};
 }
@@ -111,19 +112,19 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
   const std::string subject = program_.machine().exit() && program_.exit_text() == end.how
                                   ? name_
                                   : "on " + name_ + ", " + end.program;
-  const std::string words =
-      end.message.empty() ? program_.log().last_words(end.began_at) : ". It says: " + end.message;
+  const FailureText words = end.message.empty() ? program_.log().last_words(end.began_at)
+                                                : FailureText::quoting("It says:", end.message);
   // A defect is not the exit that its program may have meant after an error.
   const bool is_error_its_own =
       !end.message.empty() &&
-      program_.last_complaint().find(end.message.substr(0, 16)) != std::string::npos;
+      program_.last_complaint().find(end.first_line().substr(0, 16)) != std::string::npos;
   const bool has_lookalike = end.kind == Ending::Kind::kDefect && !is_error_its_own &&
                              !program_.console_log().symptom(end.began_at).empty();
   programs_.findings.report(
       {.oracle = Oracle::kProcess,
        .rule = kCrashRule,
-       .message = fmt::format("{} {}, {}{}{}", subject, end.how, crash.when, words,
-                              program_.advice_if_starting()),
+       .message = fmt::format("{} {}, {}", subject, end.how, crash.when) + words +
+                  program_.advice_if_starting(),
        .symptom = with_first_line(end.symptom),
        .former_clauses = former_clauses(crash, breaks_exit_rule),
        .lookalike = has_lookalike ? with_symptom(crash.exit_rule, program_.symptom()) : "",
@@ -131,19 +132,19 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
 }
 
 void FailureWatch::report_exit(const std::string& when, const std::string& rule,
-                               const std::string& advice) {
+                               const FailureText& advice) {
   drop_lines_of_data();
   const Ending& end = program_.last_ending();
   Finding finding{.oracle = Oracle::kProcess,
                   .rule = rule,
-                  .message = fmt::format("{} {}, {}{}", name_, program_.exit_text(), when,
-                                         program_.last_words()),
+                  .message = fmt::format("{} {}, {}", name_, program_.exit_text(), when) +
+                             program_.last_words(),
                   .symptom = exit_symptom(end, program_.symptom()),
                   .scene = end.scene};
   if (!end.message.empty() && program_.has_earlier_error(end)) {
     finding.former_clauses = {clause_of(finding)};
     finding.symptom = with_first_line(end.symptom);
-    finding.message += ". Its last: " + end.message;
+    finding.message += FailureText::quoting("Its last:", end.message);
   }
   finding.message += program_.advice_if_starting() + advice;
   programs_.findings.report(finding);

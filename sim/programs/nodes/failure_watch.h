@@ -27,7 +27,7 @@ class FailureWatch {
   // These report that the whole node has ended. A marked line counts as a part of that.
   // `breaks_exit_rule`: a mere exit would be a violation too. REQUIRES: has_crash()
   void report_crash(bool breaks_exit_rule);
-  void report_exit(const std::string& when, const std::string& rule, const std::string& advice);
+  void report_exit(const std::string& when, const std::string& rule, const FailureText& advice);
   // Reports the first failure that it has seen, if any.
   void report();
   // Reports all, so that a known one hides no other.
@@ -58,7 +58,7 @@ class FailureWatch {
 
   Programs& programs_;
   const Program& program_;
-  const std::string name_ = to_string(programs_.who(program_.number()));
+  const std::string name_ = programs_.name_of(programs_.who(program_.number()));
   std::vector<Marked> lines_;
   std::optional<Crash> crash_;
   std::optional<VirtualTime> seen_at_;  // the first of these

@@ -23,7 +23,7 @@ class Replacement {
   };
 
   struct Setback {
-    std::string text;
+    FailureText text;
     std::string symptom;
   };
 

@@ -36,28 +36,28 @@ void ServerRole::check() {
   if (operator_.is_checking()) run_soon();
 }
 
-std::string ServerRole::complaint() const {
+FailureText ServerRole::complaint() const {
   const std::optional<Replacement::Setback>& setback = replacement_.last_setback();
   const std::optional<Errand>& probe = operator_.probe();
-  std::string text;
+  FailureText text;
   if (preparing_) {
     text = "is not prepared: " + preparing_->failure_text();
   } else if (is_stuck_in_replacement()) {
     text = "is not replaced: " + (setback ? setback->text : "its commands have not ended");
   } else if (failed_start_count_ > 1 && (!has_node() || settling_time_left() > Duration(0))) {
-    text = fmt::format("has failed at its last {} starts: it {}{}", failed_start_count_, exit_text_,
-                       program_.last_words());
+    text = fmt::format("has failed at its last {} starts: it {}", failed_start_count_, exit_text_) +
+           program_.last_words();
   } else if (!has_node()) {
-    text = fmt::format("is down: it {}{}", exit_text_, program_.last_words());
+    text = fmt::format("is down: it {}", exit_text_) + program_.last_words();
   } else if (life_.phase == Phase::kAskedToStop && !is_up()) {
     text = "has not ended after SIGTERM" + program_.last_words();
   } else if (life_.phase == Phase::kStarting) {
-    text = fmt::format("has not printed {} (ready_when) in a whole line{}",
-                       excerpt(program_.launch().ready_when), program_.last_words());
+    text = fmt::format("has not printed {} (ready_when) in a whole line",
+                       excerpt(program_.launch().ready_when)) +
+           program_.last_words();
   } else {
     text = "is no working member: " + (probe ? probe->failure_text() : "its probe has not run");
-    if (probe && probe->is_too_slow() && !slow_probe_advice().empty())
-      text += ". " + slow_probe_advice();
+    if (probe && probe->is_too_slow()) text += FailureText::sentence(slow_probe_advice());
   }
   if (!preparing_ && !is_stuck_in_replacement() && life_.phase != Phase::kAskedToStop)
     text += program_.advice_if_silent();
@@ -183,7 +183,7 @@ void ServerRole::count_restart(bool has_failed) {
       has_failed && settling_time_left() > Duration(0) ? failed_start_count_ + 1 : 0;
 }
 
-void ServerRole::report_exit(const std::string& advice) {
+void ServerRole::report_exit(const FailureText& advice) {
   failures_.report_exit(age_text(), exit_rule(), advice);
 }
 

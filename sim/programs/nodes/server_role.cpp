@@ -279,7 +279,7 @@ void ServerRole::heal() {
 bool ServerRole::replace_if_damaged() {
   constexpr const char* kRemark = "a server does not work after damage, and gets a new disk";
   if (has_passed() || disk_state_ != DiskState::kDamaged) return false;
-  programs_.say(number(), complaint());
+  programs_.say(number(), complaint().text());
   disk_state_ = DiskState::kCondemned;
   if (has_node()) {
     kill_at(now(), kRemark);

@@ -41,7 +41,7 @@ class ServerRole : public ProcessHost {
   // Returns true while other nodes hold back its first start.
   virtual bool is_waiting() const { return false; }
   // Says why the node is not prepared, not up, or has not passed, without its name.
-  virtual std::string complaint() const;
+  virtual FailureText complaint() const;
   // The same in words that other runs share.
   virtual std::string symptom() const;
   // Returns true if the node has answered clients, but not since its last start, although one has
@@ -90,7 +90,7 @@ class ServerRole : public ProcessHost {
   void watch_until(VirtualTime at) { watched_until_ = at; }
   // The program has ended as it may, and starts again.
   void count_restart(bool has_failed);
-  void report_exit(const std::string& advice);
+  void report_exit(const FailureText& advice);
 
   Operator operator_{programs_, program_, steps_};
 

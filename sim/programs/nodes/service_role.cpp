@@ -106,7 +106,7 @@ Duration ServiceRole::settling_time() const {
   return std::max(start_time(), std::min(kDockerTime, programs_.setup.recovers_within / 3));
 }
 
-std::string ServiceRole::complaint() const {
+FailureText ServiceRole::complaint() const {
   if (is_waiting()) return "waits for the services in its depends_on";
   if (hook_) return "is not up: " + hook_->failure_text();
   if (rules_.runs_once && has_node()) return "has not ended" + program_.last_words();
@@ -153,10 +153,12 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
     const std::optional<VirtualTime> served_at = program_.recorder().accepted_at();
     return count_restart(exit.has_failed() || (served_at && *served_at < programs_.now() - age()));
   }
-  report_exit(exit.has_failed() || has_been_healthy_ || !rules_.must_get_healthy
-                  ? ""
-                  : ". It has never been healthy. A server must stay in the foreground, and a job "
-                    "needs `healthcheck: {disable: true}`");
+  report_exit(
+      exit.has_failed() || has_been_healthy_ || !rules_.must_get_healthy
+          ? ""
+          : FailureText::sentence(
+                "It has never been healthy. A server must stay in the foreground, and a job "
+                "needs `healthcheck: {disable: true}`"));
 }
 
 bool ServiceRole::is_job_done() {

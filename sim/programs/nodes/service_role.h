@@ -36,7 +36,7 @@ class ServiceRole final : public ServerRole {
   Duration extra_recovery_time() const override;
   bool is_up() const override;
   bool is_waiting() const override { return stage_ == Stage::kWaiting; }
-  std::string complaint() const override;
+  FailureText complaint() const override;
   std::string symptom() const override;
   bool has_process() const override { return rests() || ServerRole::has_process(); }
 

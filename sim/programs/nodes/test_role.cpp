@@ -20,11 +20,10 @@ std::string fingerprint_of_test(const Finding& finding) {
 }
 
 Finding finding_of_test(const FailedTest& test, uint32_t node) {
-  std::string message = test.name + (test.reason.empty() ? " fails" : " fails:");
-  for (const std::string& line : test.reason) message += " | " + line;
+  const FailureText message = test.name + " fails" + FailureText::quoting("", test.reason);
   return {.oracle = Oracle::kTest,
           .rule = clause_from(test.name),
-          .message = fit_for_verdict(message),
+          .message = message.cleaned(kVerdictBytesMax),
           .scene = Scene{test.at, node}};
 }
 
@@ -92,9 +91,9 @@ Finding TestRole::finding_of_hang(const TestReport& report) const {
           : fmt::format(", although it takes {} ms without faults (--set duration_ms=N adds time)",
                         with_commas(calm_->length / ms(1)));
   return {Oracle::kTest, name + " does not end",
-          fmt::format("the program still runs after {} ms{}{}",
-                      with_commas((programs_.now() - programs_.calm_until()) / ms(1)), why,
-                      program_.last_words())};
+          fmt::format("the program still runs after {} ms{}",
+                      with_commas((programs_.now() - programs_.calm_until()) / ms(1)), why) +
+              program_.last_words()};
 }
 
 // Returns nullopt if the end says no more than the failed tests do.
@@ -104,7 +103,7 @@ std::optional<Finding> TestRole::finding_of_end(const TestReport& report) const 
   const Ending& end = program_.last_ending();
   const auto tells_of_end = [&](const FailedTest& test) {
     const auto quotes = [&](const std::string& line) {
-      return line_has(line, end.message.substr(0, 24));
+      return line_has(line, end.first_line().substr(0, 24));
     };
     return test.name == report.running ||
            (!end.message.empty() && std::ranges::any_of(test.reason, quotes));
@@ -116,9 +115,9 @@ std::optional<Finding> TestRole::finding_of_end(const TestReport& report) const 
     return Finding{
         .oracle = Oracle::kTest,
         .rule = clause_from(report.running.empty() ? program_.parting_symptom() : report.running),
-        .message =
-            fmt::format("the test {}{}", program_.exit_text(),
-                        end.message.empty() ? program_.last_words() : ". It says: " + end.message),
+        .message = "the test " + program_.exit_text() +
+                   (end.message.empty() ? program_.last_words()
+                                        : FailureText::quoting("It says:", end.message)),
         .scene = end.scene};
   }
   if (report.broken_plan.empty()) return std::nullopt;
@@ -138,7 +137,8 @@ void TestRole::set_doubtful_aside(std::vector<Finding>& findings) {
   std::set<std::string> lacks;
   for (const auto& [lack, count] : machine.lacks()) lacks.insert(lack);
   for (const Finding& finding : findings) {
-    for (const std::string& lack : machine.refusals_quoted_in(finding.message)) lacks.insert(lack);
+    for (const std::string& lack : machine.refusals_quoted_in(finding.message.text()))
+      lacks.insert(lack);
   }
   result_.lacks = lacks;
   for (const auto& [lack, count] : machine.refusals()) result_.lacks.insert(lack);
@@ -151,7 +151,7 @@ void TestRole::set_doubtful_aside(std::vector<Finding>& findings) {
   std::erase_if(findings, [&](const Finding& one) {
     if (!has_new_lack && !fails_without_faults(one)) return false;
     programs_.findings.remark("a lack may explain the failure of " + one.rule);
-    messages.push_back(one.message);
+    messages.push_back(one.message.text());
     return true;
   });
   const auto is_new = [&](const Finding& one) { return !programs_.findings.is_known(one); };

@@ -236,7 +236,8 @@ void add_removals(const RunResult& result, std::vector<TraceLine> all, bool is_s
   std::set<uint64_t> shown;
   for (const TraceLine& line : lines) shown.insert(line.ordinal);
   std::erase_if(all, [&](const TraceLine& line) { return !shown.contains(line.ordinal); });
-  std::vector<TraceLine> removals = removal_lines(result.programs, all, result.violation->message);
+  std::vector<TraceLine> removals =
+      removal_lines(result.programs, all, result.violation->message.text());
   if (is_short && std::ssize(removals) > kShortCountMax)
     removals.erase(removals.begin(), removals.end() - kShortCountMax);
   insert_lines(std::move(removals), lines);
@@ -279,8 +280,8 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
              line.who == Who::client(one.client);
     });
   };
-  lines = program_story(std::move(lines), is_involved, line_count_max, result.violation->message,
-                        VirtualTime(result.test_begin));
+  lines = program_story(std::move(lines), is_involved, line_count_max,
+                        result.violation->message.text(), VirtualTime(result.test_begin));
   if (line_count_max > 0) {
     drop_idle_phases(result.violation->oracle, story, lines);
     join_requests(result.requests, lines);
