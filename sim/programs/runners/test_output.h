@@ -1,7 +1,8 @@
-// Learns from the output of a test runner which tests have failed. It reads Go, pytest, googletest,
-// Rust and TAP, and need not be told which of them runs.
+// Learns from a command's output which test runner it starts, and whether each test has passed, has
+// failed, was skipped or was retried. README.md lists the runners. Nothing here decides a verdict.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -16,6 +17,12 @@ struct FailedTest {
   // The few lines that say why, such as "raft_test.go:81: no leader". May be empty.
   std::vector<std::string> reason = {};
   VirtualTime at{};  // when the failure first showed
+  // Where it has failed, such as "store_test.go:15": a file without its folder, and a line, in the
+  // user's own code if the output allows. "" if the output does not tell.
+  std::string place = {};
+  // "" for a failed check or an exception. Otherwise what the runner reports, without numbers that
+  // vary: "does not end" for the runner's own timeout, or "crashes".
+  std::string how = {};
 };
 
 struct TestReport {
@@ -30,6 +37,17 @@ struct TestReport {
   bool is_tap = false;
   // How such output breaks its plan, such as "it has planned 5 tests, and run 3", or "".
   std::string broken_plan = {};
+  // Such as "pytest", or the first of several runners. "" if no known runner has opened, or if its
+  // output cannot tell whether any test has passed.
+  std::string runner = {};
+  // Sums over all runners. An expected failure counts as passed, and so does a retried test.
+  uint64_t passed_count = 0;
+  uint64_t skipped_count = 0;
+  // These have failed, and then passed when the runner tried them again. None is in `failed`. The
+  // name is "a test" if the runner only counts its retries.
+  std::vector<FailedTest> retried = {};
+  // A runner has opened, and its last line has not come. It may still have exited with the code 0.
+  bool lacks_last_line = false;
 };
 
 class TestOutput {
