@@ -309,31 +309,29 @@ void ProcessCluster::on_deadline() {
     if (has_new_disk) return enter(Phase::kRejoin);
   }
   const ClusterSetup& setup = programs_.setup;
-  FailureText why = complaints();
   // A service that waits for another one is not the cause.
   const auto first = std::ranges::min_element(nodes_.servers, {}, [&](const ServerRole* one) {
     return std::pair(!waits_for(*one), one->is_waiting());
   });
-  const std::string symptom = setup_ ? setup_->symptom() : (*first)->symptom();
+  Finding finding{.oracle = Oracle::kLiveness,
+                  .symptom = setup_ ? setup_->symptom() : (*first)->symptom(),
+                  .who = setup_ ? "" : (*first)->program().launch().title};
   if (phase_ == Phase::kRejoin) {
-    return findings_.report(
-        {Oracle::kLiveness,
-         "a healed node does not work again",
-         fmt::format("{} ms (recovers_within_ms{}) after the last fault, ",
-                     (deadline_ - entered_at_) / ms(1),
-                     deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "") +
-             why,
-         {},
-         symptom});
+    finding.rule = "a healed node does not work again";
+    finding.message =
+        fmt::format("{} ms (recovers_within_ms{}) after the last fault, ",
+                    (deadline_ - entered_at_) / ms(1),
+                    deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "");
+  } else {
+    const bool has_faults = run_.faults.has_begun();
+    finding.oracle = has_faults ? Oracle::kLiveness : Oracle::kSetup;
+    finding.rule = has_faults ? "faults in its first start stop the cluster"
+                              : "the set-up of the cluster file fails";
+    finding.message = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), ",
+                                  setup.set_up_step_max() / ms(1));
   }
-  why = fmt::format("after {} ms (starts_within_ms and recovers_within_ms), ",
-                    setup.set_up_step_max() / ms(1)) +
-        why;
-  if (run_.faults.has_begun()) {
-    return findings_.report(
-        {Oracle::kLiveness, "faults in its first start stop the cluster", why, {}, symptom});
-  }
-  findings_.report({Oracle::kSetup, "the set-up of the cluster file fails", why, {}, symptom});
+  finding.message += complaints();
+  findings_.report(finding);
 }
 
 // Says what the phase still waits for. Nodes with the same complaint are named together.

@@ -7,9 +7,12 @@
 #include <optional>
 #include <utility>
 
+#include "core/text.h"
+#include "sim/plan/failure_id.h"
 #include "sim/programs/clients/client_alarm.h"
 #include "sim/programs/clients/program_clients.h"
 #include "sim/programs/config/templates.h"
+#include "sim/programs/findings/names.h"
 #include "sim/programs/nodes/nodes.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/fault_runner.h"
@@ -171,19 +174,31 @@ class TemplateClients final : public ProgramClients {
                                                                   : Operation::Status::kUnknown);
     }
     if (errand.has_succeeded()) return;
-    if (errand.is_over()) {
-      return programs_.findings.report(
-          {Oracle::kClient,
-           "a test command fails",
-           fmt::format("on {}, ", programs_.name_of(programs_.who(command.node))) +
-               errand.failure_text(),
-           {},
-           errand.is_too_slow() ? command.name + ": has not ended" : errand.symptom()});
-    }
+    if (errand.is_over()) return report_failure(command, errand);
     has_killed_ = true;
     programs_.say(command.node, command.name + " is killed");
     if (start.lane == nullptr)
       programs_.findings.doubt(command.name + " is killed, because its service ends");
+  }
+
+  // A known failure of one test must not hide that of another, so the new ones come first.
+  void report_failure(const TemplateCommand& command, const Errand& errand) {
+    const Finding whole{
+        .oracle = Oracle::kClient,
+        .rule = "a test command fails",
+        .message = fmt::format("on {}, ", programs_.name_of(programs_.who(command.node))) +
+                   errand.failure_text(),
+        .symptom = errand.is_too_slow() ? command.name + ": has not ended" : errand.symptom(),
+        .who = programs_.setup.nodes[command.node].title};
+    std::vector<Finding> all;
+    for (const std::string& cause : errand.causes()) {
+      Finding& one = all.emplace_back(whole);
+      one.former_name = short_clause_of(whole);
+      one.symptom = with_symptom(printable(command.name), cause);
+    }
+    std::ranges::stable_sort(all, {},
+                             [&](const Finding& one) { return programs_.findings.is_known(one); });
+    programs_.findings.report(all.empty() ? whole : all.front());
   }
 
   bool needs_driver() const { return choice_.singleton != nullptr || !choice_.drivers.empty(); }

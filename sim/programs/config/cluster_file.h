@@ -40,6 +40,8 @@ struct Launch {
   uint32_t processor_count = 1;
   uint64_t memory_bytes = MachineOptions().memory_bytes;
   // The rest is only for nodes.
+  // Names the node in the name of a failure, and is the same for all nodes of its kind.
+  std::string title;
   int kind = 0;  // which `nodes` of the file it comes from
   std::vector<std::string> first_start;
   std::string leads_when;

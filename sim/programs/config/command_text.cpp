@@ -74,4 +74,18 @@ std::string host_name_error(const std::string& name, const std::vector<std::stri
   return {};
 }
 
+std::string program_name_in(const std::vector<std::string>& arguments) {
+  constexpr std::string_view kInterpreters[] = {"env",  "sh",   "bash", "dash", "python",
+                                                "node", "perl", "ruby", "java"};
+  std::string name;
+  for (const std::string& word : arguments) {
+    if (!name.empty() && (word.starts_with('-') || word.find('=') != word.npos)) continue;
+    if (!name.empty() && word.find_first_of(" \n") != word.npos) break;  // the text of a script
+    name = word.substr(word.rfind('/') + 1);
+    if (std::ranges::count(kInterpreters, name.substr(0, name.find_first_of("0123456789"))) == 0)
+      break;
+  }
+  return name;
+}
+
 }  // namespace tally::sim

@@ -29,4 +29,7 @@ std::optional<Variable> read_variable(std::string_view text);
 // Returns why a node cannot have this name, or "".
 std::string host_name_error(const std::string& name, const std::vector<std::string>& taken);
 
+// The name by which people know the program of a command: the script's if an interpreter runs it.
+std::string program_name_in(const std::vector<std::string>& arguments);
+
 }  // namespace tally::sim

@@ -120,6 +120,7 @@ Launch launch_of(const Replica& replica, const ImagePtr& image) try {
   const Service& service = *replica.service;
   Launch launch;
   launch.service = std::make_shared<ServiceRules>(service.rules);
+  launch.title = printable(service.name);
   ServiceRules& rules = *launch.service;
   const std::string host_name = service.host_name.empty() ? replica.name() : service.host_name;
   rules.container = {host_name, "", {}, service.file_modes};

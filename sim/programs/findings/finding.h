@@ -1,4 +1,5 @@
-// One thing that is wrong in a run of real programs.
+// One thing that is wrong in a run of real programs. The failure of a program is named by who has
+// failed, how (`rule` and `symptom`) and where. names.h makes the fingerprint from all three.
 #pragma once
 
 #include <array>
@@ -33,16 +34,25 @@ inline constexpr const char* kClientFails = "a client fails";
 inline constexpr const char* kClientHangs = "a client does not finish";
 inline constexpr const char* kNoService = "the healed nodes do not execute commands";
 
+inline constexpr const char* kTestHangs = "does not end";
+
 struct Finding {
   // How the verdict lists `calls` behind the message.
   enum class Quotes : uint8_t { kPlain, kWithNodes, kNone };
 
   Oracle oracle;
-  std::string rule;  // a clause of the oracle, or the user's name for a rule or an assertion
-  FailureText message;
+  // A clause of the oracle, the user's name for a rule or an assertion, or what a test does.
+  std::string rule = {};
+  FailureText message = {};
   std::vector<size_t> calls = {};  // that show it, as positions in the history
   // What tells breaches of one rule apart, in words that other runs share.
   std::string symptom = {};
+  std::string where = {};  // the place in the program's code, unless `symptom` has it
+  std::string who = {};    // a test's name, or Launch::title; "" if no single program is at fault
+  // The fingerprint's clause in earlier releases, unless that was `rule` and `symptom`.
+  std::string former_name = {};
+  // False if other failures may get the same name, so that a `known` line would hide them too.
+  bool is_offered = true;
   Quotes quotes = Quotes::kPlain;
   Harm anomaly = Harm::kOther;
   Harm rival = Harm::kOther;         // that explains the history just as well

@@ -12,8 +12,10 @@
 namespace tally::sim {
 namespace {
 
+// Returns true if `text` stands in the fingerprint with this clause, at a place that `fits` accepts.
 // "line 10" is not in "line 105", G0 is no G0-realtime, and TestA is not TestAll.
-bool has_text(Oracle oracle, const std::string& clause, const std::string& text) {
+template <class Fits>
+bool has_text_where(Oracle oracle, const std::string& clause, const std::string& text, Fits fits) {
   const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
   const auto is_of_name = [](char c) {
     return std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '_';
@@ -23,9 +25,38 @@ bool has_text(Oracle oracle, const std::string& clause, const std::string& text)
     const size_t end = at + text.size();
     if (oracle == Oracle::kTest && is_of_name(whole[end]) && is_of_name(whole[end - 1])) continue;
     if (oracle == Oracle::kIsolation && whole[end] == '-') continue;
-    if (!is_digit(whole[end]) || !is_digit(whole[end - 1])) return true;
+    if ((!is_digit(whole[end]) || !is_digit(whole[end - 1])) && fits(whole, at, end)) return true;
   }
   return false;
+}
+
+bool has_text(Oracle oracle, const std::string& clause, const std::string& text) {
+  return has_text_where(oracle, clause, text, [](const auto&...) { return true; });
+}
+
+size_t fingerprint_size(Oracle oracle, const std::string& clause) {
+  return fingerprint(Violation{oracle, clause, {}}).size();
+}
+
+// A line that goes on behind the test's name says how the test fails, and perhaps where. A line with
+// the name alone stands for any failure but a hang.
+bool is_known_test(const Finding& finding, const std::string& text) {
+  const size_t name_end = fingerprint_size(Oracle::kTest, finding.who);
+  const bool is_hang = finding.rule == kTestHangs && finding.former_name.empty();
+  const auto fits = [&](const std::string& whole, size_t begin, size_t end) {
+    if (end > name_end) return begin < name_end || is_hang;
+    // "test: connects" names another test than "connects twice".
+    return !is_hang && (begin > 0 || end == name_end || whole[end] != ' ');
+  };
+  return has_text_where(Oracle::kTest, clause_of(finding), text, fits);
+}
+
+std::string joined_parts(std::string first, const std::string& second) {
+  return second.empty() ? std::move(first) : with_symptom(first, second);
+}
+
+std::string how_and_where(const Finding& finding) {
+  return joined_parts(joined_parts(finding.rule, finding.symptom), finding.where);
 }
 
 // Returns true if `text` says no more of an end than its rule, and its code or signal.
@@ -46,12 +77,25 @@ bool is_about_answers(Oracle oracle) {
          oracle != Oracle::kClient && oracle != Oracle::kTest;
 }
 
+// For servers, `who` comes last. Stored files then have the first parts of a name, and no whole name
+// is the beginning of another.
 std::string clause_of(const Finding& finding) {
-  return finding.symptom.empty() ? finding.rule : with_symptom(finding.rule, finding.symptom);
+  if (finding.who.empty()) return how_and_where(finding);
+  if (finding.oracle != Oracle::kTest)
+    return with_symptom(how_and_where(finding), "on " + finding.who);
+  return fmt::format("{} {}{}{}", finding.who, finding.rule, finding.where.empty() ? "" : " at ",
+                     finding.where);
+}
+
+std::string short_clause_of(const Finding& finding) {
+  if (!finding.former_name.empty()) return finding.former_name;
+  return finding.oracle == Oracle::kTest ? clause_of(finding)
+                                         : joined_parts(finding.rule, finding.symptom);
 }
 
 std::vector<std::string> aliases_of(const Finding& finding) {
   std::vector<std::string> aliases = finding.former_clauses;
+  if (!finding.former_name.empty()) aliases.push_back(finding.former_name);
   if (finding.rival != Harm::kOther)
     aliases.push_back(with_symptom(finding.rule, name_of(finding.rival)));
   return aliases;
@@ -61,10 +105,23 @@ bool is_known_as(const Finding& finding, const std::string& text) {
   if (!finding.lookalike.empty() &&
       text == fingerprint(Violation{finding.oracle, finding.lookalike, {}}))
     return false;
+  if (finding.oracle == Oracle::kTest && !finding.who.empty()) return is_known_test(finding, text);
+  // The name of a server alone is no failure.
+  const size_t who_begin = fingerprint_size(finding.oracle, how_and_where(finding));
+  const auto says_how = [&](const std::string&, size_t begin, size_t) { return begin < who_begin; };
   const auto has_it = [&](const std::string& clause) {
     return has_text(finding.oracle, clause, text);
   };
-  return has_it(clause_of(finding)) || std::ranges::any_of(aliases_of(finding), has_it);
+  return has_text_where(finding.oracle, clause_of(finding), text, says_how) ||
+         std::ranges::any_of(aliases_of(finding), has_it);
+}
+
+std::string text_to_offer(const Finding& finding) {
+  const std::string whole = fingerprint(Violation{finding.oracle, clause_of(finding), {}});
+  const std::string cause = finding.oracle == Oracle::kTest
+                                ? whole
+                                : fingerprint(Violation{finding.oracle, how_and_where(finding), {}});
+  return finding.is_offered && !class_hidden_by(cause) ? whole : "";
 }
 
 std::vector<std::string> names_to_admit(const Finding& finding) {

@@ -11,9 +11,12 @@ namespace tally::sim {
 
 // The fingerprint without the oracle.
 std::string clause_of(const Finding& finding);
-// See Violation::aliases.
+// See Violation::short_clause and aliases.
+std::string short_clause_of(const Finding& finding);
 std::vector<std::string> aliases_of(const Finding& finding);
 bool is_known_as(const Finding& finding, const std::string& text);
+// See Violation::offered_text.
+std::string text_to_offer(const Finding& finding);
 // Empty if no file can admit it.
 std::vector<std::string> names_to_admit(const Finding& finding);
 

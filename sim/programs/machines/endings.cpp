@@ -174,6 +174,18 @@ void take_report(const RuntimeReport& report, Ending& end) {
     add_part(end.symptom, printable("line " + place.substr(place.rfind(':') + 1)));
 }
 
+// A program that catches its exception at the top logs it, and exits with the same words each time.
+std::string logged_cause(const PrintedLines& lines, VirtualTime at) {
+  if (lines.empty() || at - lines.back().at > kShutdownTime) return {};
+  const std::optional<RuntimeReport> logged =
+      logged_exception_in(lines, begin_of_last_words(lines, lines.back().at));
+  if (!logged) return {};
+  Ending end;
+  take_report(*logged, end);
+  add_part(end.symptom, top_frames_text(logged->stack));
+  return end.symptom;
+}
+
 }  // namespace
 
 std::string exit_text_of(const ProgramExit& exit) {
@@ -259,6 +271,7 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
   if (!end.is_crash()) pass_on();
   if (end.symptom.empty()) end.symptom = parting_words(lines, at);
   if (!end.scene.stacks.empty()) add_part(end.symptom, top_frames_text(end.scene.stacks[0]));
+  if (!report && signal == 0 && death.exit->has_failed()) end.where = logged_cause(lines, at);
   return end;
 }
 

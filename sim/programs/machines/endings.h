@@ -31,6 +31,8 @@ struct Ending {
   std::vector<std::string> message = {};  // the lines of the fatal one, if any
   // What tells it from others, in words that other runs share. For kExit, it may be empty.
   std::string symptom = {};
+  // The exception that it has logged among its last words, if `symptom` has no stack trace.
+  std::string where = {};
   VirtualTime began_at{};  // with the first of its last words
   bool names_disk_error = false;
   Scene scene = {};

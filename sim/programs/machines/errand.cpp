@@ -8,9 +8,16 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
+#include "sim/plan/failure_id.h"
 #include "sim/programs/machines/assertions.h"
 
 namespace tally::sim {
+namespace {
+
+// The lines of a command do not say which of its processes has printed them.
+constexpr int kAnyPid = 2;
+
+}  // namespace
 
 Errand::Errand(Programs& programs, Program& program, ProgramStart command, Rules rules)
     : programs_(programs),
@@ -32,6 +39,8 @@ Time Errand::step(Time now) {
   }
   if (now < due_at_) return due_at_;
   last_lines_.clear();
+  endings_ = {};
+  if (rules_.is_test) test_output_.emplace();
   attempt_ = machine.start_command(command_, [this](const auto&... line) { on_line(line...); });
   due_at_ = now + rules_.attempt_max;
   return now;
@@ -40,6 +49,10 @@ Time Errand::step(Time now) {
 void Errand::on_line(std::string_view line, const OutputWrites& writes) {
   constexpr size_t kLineCount = 8;
   constexpr size_t kLineBytesMax = 300;
+  if (test_output_) {
+    test_output_->add(programs_.now(), without_colours(line));
+    endings_.add(kAnyPid, programs_.now(), std::string(line) + "\n");
+  }
   if (trimmed(line).empty() ||
       read_printed_assertion(programs_, programs_.who(program_.number()), line))
     return;
@@ -64,10 +77,35 @@ void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
   const std::string failure = fmt::format("{} {}", rules_.name, how);
   last_failure_ = failure + output_text();
   last_symptom_ = symptom_or(exit ? how : "has not ended");
+  causes_ = exit ? causes_of(*exit) : std::vector<std::string>();
   programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_.text());
   // Each attempt costs the start of a program, so the pauses double, up to two election timeouts.
   const uint64_t doublings = std::min<uint64_t>(failure_count_++, 4);
   due_at_ = now + programs_.setup.election_timeout / 8 * (int64_t{1} << doublings);
+}
+
+std::vector<std::string> Errand::causes_of(const ProgramExit& exit) {
+  if (!test_output_) return {};
+  const TestReport report = test_output_->report();
+  std::vector<std::string> all;
+  for (const FailedTest& test : report.failed) {
+    all.push_back(clause_from(fmt::format("{} {}{}{}", test.name, test.how.empty() ? "fails" : test.how,
+                                          test.place.empty() ? "" : " at ", test.place)));
+  }
+  // A shell turns the signal of its command into an exit code.
+  constexpr int kSignalCodeMin = 128;
+  const Ending* crash = program_.command_crash();
+  if (crash != nullptr && (exit.signal != 0 || exit.code > kSignalCodeMin || all.empty())) {
+    all.push_back(report.running.empty()
+                      ? crash->symptom
+                      : with_symptom(clause_from(report.running) + " crashes", crash->symptom));
+  }
+  if (!all.empty()) return all;
+  const Ending end =
+      endings_.classify({.pid = kAnyPid, .exit = exit, .ends_program = true}, programs_.now());
+  if (end.is_crash() && !end.symptom.empty()) return {end.symptom};
+  if (!end.where.empty()) return {end.where};
+  return {};
 }
 
 FailureText Errand::output_text() const {

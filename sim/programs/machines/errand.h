@@ -6,8 +6,10 @@
 #include <deque>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "sim/programs/machines/program.h"
+#include "sim/programs/runners/test_output.h"
 
 namespace tally::sim {
 
@@ -18,6 +20,7 @@ class Errand {
     Duration attempt_max;      // an attempt is killed after this time
     bool is_repeated = true;   // until it succeeds
     bool shows_output = true;  // in the trace
+    bool is_test = false;      // only then, causes() reads all of its output
   };
 
   // The first attempt begins in step(). `program` must outlive the errand.
@@ -37,11 +40,15 @@ class Errand {
   FailureText failure_text() const;
   // The same in words that other runs share.
   std::string symptom() const;
+  // How and where the last attempt has failed: one text for each test that its runner reports, or
+  // else one for its crash or exception. Empty if its output tells no more than symptom().
+  const std::vector<std::string>& causes() const { return causes_; }
 
  private:
   void on_line(std::string_view line, const OutputWrites& writes);
   void end_attempt(Time now, const std::optional<ProgramExit>& exit);
   FailureText output_text() const;
+  std::vector<std::string> causes_of(const ProgramExit& exit);
   std::string symptom_or(const std::string& how) const;
 
   Programs& programs_;
@@ -56,6 +63,10 @@ class Errand {
   std::deque<std::string> last_lines_;  // of the newest attempt
   FailureText last_failure_;
   std::string last_symptom_;
+  std::vector<std::string> causes_;
+  // Of the newest attempt of a test.
+  std::optional<TestOutput> test_output_;
+  Endings endings_;
 };
 
 }  // namespace tally::sim

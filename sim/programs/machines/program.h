@@ -50,6 +50,8 @@ class Program {
   // server, and by the last words, as fits a client.
   std::string symptom() const { return symptom_since(end_began_at(), exit_text()); }
   std::string parting_symptom() const;
+  // The crash after which its script has ended, or else last_ending().
+  const Ending& parting_end() const;
   // The first error of a burst that lasts until `since`. Stored files know it with `otherwise`
   // before it if it is in a log file, or has colours.
   std::string symptom_since(VirtualTime since, const std::string& otherwise) const;
@@ -59,6 +61,8 @@ class Program {
   }
   // Of the process with which the program has ended. REQUIRES: it has.
   const Ending& last_ending() const { return last_ending_; }
+  // The crash that has just ended a process of a command, if any.
+  const Ending* command_crash() const;
   bool is_log_file(const std::string& path) const { return log_files_.is_log(path); }
   // Reads the lines that have no end yet.
   void flush_lines();
@@ -113,6 +117,7 @@ class Program {
   Endings endings_;
   Ending last_ending_;
   std::optional<Ending> last_crash_;
+  std::optional<Ending> last_command_crash_;
   LogFiles log_files_;
   std::pair<std::string, bool> last_line_;  // and whether it was in a file
   ProgramLog log_;

@@ -16,7 +16,7 @@ void Program::on_death(const Death& death) {
     write_core(death.tid, death.own_signal);
   // An Errand says how its command has ended.
   if (!death.exit || (death.is_of_command && death.own_signal == 0)) return;
-  const bool needs_stack = death.own_signal != 0 && !death.is_of_command;
+  const bool needs_stack = death.own_signal != 0;
   Ending end = endings_.classify(death, programs_.now(),
                                  needs_stack ? machine_.stack_of(death.tid) : Stack());
   end.scene.node = number_;
@@ -29,6 +29,7 @@ void Program::on_death(const Death& death) {
   }
   if (death.own_signal != 0 || (end.is_crash() && !is_last))
     programs_.say(number_, "its process " + end.text());
+  if (end.is_crash() && death.is_of_command) last_command_crash_ = end;
   if (end.is_crash() && !death.is_of_command) {
     last_crash_ = end;
     if (crash_listener_ && crash_listener_(end)) return;
@@ -64,11 +65,20 @@ std::string Program::symptom_since(VirtualTime since, const std::string& otherwi
   return all;
 }
 
-std::string Program::parting_symptom() const {
-  // A script ends soon after its program.
+// A script ends soon after its program.
+const Ending& Program::parting_end() const {
   const bool has_crashed = last_crash_ && programs_.now() - last_crash_->scene.at <= kMoment;
-  const std::string& words = (has_crashed ? *last_crash_ : last_ending_).symptom;
-  return words.empty() ? exit_text() : words;
+  return has_crashed ? *last_crash_ : last_ending_;
+}
+
+std::string Program::parting_symptom() const {
+  return parting_end().symptom.empty() ? exit_text() : parting_end().symptom;
+}
+
+const Ending* Program::command_crash() const {
+  const bool is_recent =
+      last_command_crash_ && programs_.now() - last_command_crash_->scene.at <= kMoment;
+  return is_recent ? &*last_command_crash_ : nullptr;
 }
 
 }  // namespace tally::sim

@@ -71,17 +71,9 @@ MaybeReport rust_report_at(const PrintedLines& lines, size_t at) {
   return report;
 }
 
-MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
-  const std::string& head = lines[at].text;
-  if (!head.starts_with("Exception in thread \"")) return std::nullopt;
-  const std::string thread = part_between(head, "\"", "\" ");
-  RuntimeReport report{at,
-                       at + 1,
-                       {part_between(head, "\" ")},
-                       {"Java's thread " + thread, "as it throws"},
-                       thread == "main" ? Proof::kOwnCode : Proof::kAnyEnd,
-                       1};
-  for (size_t next = at + 1; next < report.end_line + 3; ++next) {  // a message may have more lines
+// Adds the frames and causes that follow the first line of `report`.
+void read_java_trace(const PrintedLines& lines, RuntimeReport& report) {
+  for (size_t next = report.end_line; next < report.end_line + 3; ++next) {  // a message may have more lines
     const std::string line = line_at(lines, next);
     if (line.starts_with("Exception in thread")) break;
     if (line.starts_with("Caused by: ")) {
@@ -97,11 +89,23 @@ MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
     }
     report.end_line = next + 1;
   }
+}
+
+MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
+  const std::string& head = lines[at].text;
+  if (!head.starts_with("Exception in thread \"")) return std::nullopt;
+  const std::string thread = part_between(head, "\"", "\" ");
+  RuntimeReport report{at,
+                       at + 1,
+                       {part_between(head, "\" ")},
+                       {"Java's thread " + thread, "as it throws"},
+                       thread == "main" ? Proof::kOwnCode : Proof::kAnyEnd,
+                       1};
+  read_java_trace(lines, report);
   return report;
 }
 
-// The traceback of a caught exception begins where it was caught, and not at the top of its thread.
-MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
+MaybeReport python_traceback_at(const PrintedLines& lines, size_t at) {
   if (!lines[at].text.ends_with("Traceback (most recent call last):")) return std::nullopt;
   const size_t margin = has_part(lines[at].text, "+ Exception Group") ? 4 : 0;
   RuntimeReport report{at, at + 1, {}, {"Python", "as it raises"}, Proof::kLastWords, 1};
@@ -117,8 +121,6 @@ MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
                   printed_frame(part_between(line, ", in "),
                                 file + ":" + part_between(line, ", line ", ","), is_library));
   }
-  const std::string top = frames.empty() ? "" : frames.back().function;
-  if (top == "_bootstrap_inner") report.proof = Proof::kAnyEnd;
   // A group says nothing but how many exceptions it has, so the first of these is added.
   for (; margin > 0 && line_at(lines, report.end_line).starts_with("  "); ++report.end_line) {
     const std::string inner = part_between(lines[report.end_line].text, "| ");
@@ -126,13 +128,30 @@ MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
         !has_part(inner, "Traceback"))
       report.message.push_back(inner);
   }
-  const std::string next = line_at(lines, report.end_line + 1);
+  return report;
+}
+
+// The traceback of a caught exception begins where it was caught, and not at the top of its thread.
+MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
+  MaybeReport report = python_traceback_at(lines, at);
+  if (!report) return report;
+  const std::string top = report->stack.frames.empty() ? "" : report->stack.frames.back().function;
+  if (top == "_bootstrap_inner") report->proof = Proof::kAnyEnd;
+  const std::string next = line_at(lines, report->end_line + 1);
   const bool is_chained = next.starts_with("During handling of the above") ||
                           next.starts_with("The above exception was");
   if (is_chained ||
       (top != "<module>" && top != "_run_module_as_main" && !top.starts_with("_bootstrap")))
     return std::nullopt;
   return report;
+}
+
+StackFrame node_frame_in(const std::string& line) {
+  const bool has_name = has_part(line, " (");
+  const std::string place = has_name ? part_between(line, " (", ")") : part_between(line, "at ");
+  return printed_frame(has_name ? part_between(line, "at ", " (") : "<anonymous>",
+                       place.substr(0, place.rfind(':')),
+                       place.starts_with("node:") || place.starts_with("internal/"));
 }
 
 // Node prints FILE:LINE, that line of the source with a mark below it, and then what was thrown.
@@ -153,12 +172,7 @@ MaybeReport node_report_at(const PrintedLines& lines, size_t at) {
     const std::string& line = lines[next].text;
     if (!line.starts_with("    at ") || (!report.stack.frames.empty() && next > report.end_line))
       continue;
-    const bool has_name = has_part(line, " (");
-    const std::string place = has_name ? part_between(line, " (", ")") : part_between(line, "at ");
-    report.stack.frames.push_back(
-        printed_frame(has_name ? part_between(line, "at ", " (") : "<anonymous>",
-                      place.substr(0, place.rfind(':')),
-                      place.starts_with("node:") || place.starts_with("internal/")));
+    report.stack.frames.push_back(node_frame_in(line));
     report.end_line = next + 1;
   }
   // Before version 17, no line ends the report.
@@ -178,6 +192,24 @@ std::vector<RuntimeReport> runtime_reports_in(const PrintedLines& lines) {
     }
   }
   return all;
+}
+
+std::optional<RuntimeReport> logged_exception_in(const PrintedLines& lines, size_t begin) {
+  MaybeReport last;
+  for (size_t at = begin; at < lines.size(); at = std::max(at + 1, last ? last->end_line : 0)) {
+    RuntimeReport report{at, at + 1, {lines[at].text}};
+    if (MaybeReport traceback = python_traceback_at(lines, at)) {
+      report = std::move(*traceback);
+    } else if (line_at(lines, at + 1).starts_with("\tat ")) {
+      read_java_trace(lines, report);
+      if (report.message.size() > 1) report.message = {part_between(report.message[1], ": ")};
+    } else {
+      for (; line_at(lines, report.end_line).starts_with("    at "); ++report.end_line)
+        report.stack.frames.push_back(node_frame_in(lines[report.end_line].text));
+    }
+    if (report.end_line > at + 1) last = std::move(report);
+  }
+  return last;
 }
 
 }  // namespace tally::sim

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <deque>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -34,5 +35,9 @@ struct RuntimeReport {
 
 // In the order of the lines.
 std::vector<RuntimeReport> runtime_reports_in(const PrintedLines& lines);
+
+// The last exception of Java, Python or Node that was logged with its stack trace from the line
+// `begin` on, whether or not it was caught. The last line of its message names its cause.
+std::optional<RuntimeReport> logged_exception_in(const PrintedLines& lines, size_t begin);
 
 }  // namespace tally::sim

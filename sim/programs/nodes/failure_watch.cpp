@@ -83,6 +83,7 @@ Finding FailureWatch::finding_of(const Marked& marked) const {
       .rule = marked.matched.empty() ? "a sanitizer reports an error" : "a server prints a failure",
       .message = says + program_.advice_if_starting(),
       .symptom = marked.symptom(),
+      .who = program_.launch().title,
       .scene = Scene{marked.at, program_.number()}};
 }
 
@@ -98,7 +99,7 @@ std::vector<std::string> FailureWatch::former_clauses(const Crash& crash,
   std::vector<std::string> clauses = {
       with_symptom(kCrashRule, both(both(end.text(), error), frames_of(end)))};
   const bool has_error = !is_unrelated && !program_.console_log().symptom(end.began_at).empty();
-  if (!lines_.empty()) clauses.insert(clauses.begin(), clause_of(finding_of(lines_.front())));
+  if (!lines_.empty()) clauses.insert(clauses.begin(), short_clause_of(finding_of(lines_.front())));
   clauses.insert(
       breaks_exit_rule ? clauses.begin() : clauses.end(),
       with_symptom(crash.exit_rule, exit_symptom(end, has_error ? program_.symptom() : how)));
@@ -126,6 +127,8 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
        .message = fmt::format("{} {}, {}", subject, end.how, crash.when) + words +
                   program_.advice_if_starting(),
        .symptom = with_first_line(end.symptom),
+       .where = end.where,
+       .who = program_.launch().title,
        .former_clauses = former_clauses(crash, breaks_exit_rule),
        .lookalike = has_lookalike ? with_symptom(crash.exit_rule, program_.symptom()) : "",
        .scene = end.scene});
@@ -140,9 +143,10 @@ void FailureWatch::report_exit(const std::string& when, const std::string& rule,
                   .message = fmt::format("{} {}, {}", name_, program_.exit_text(), when) +
                              program_.last_words(),
                   .symptom = exit_symptom(end, program_.symptom()),
+ .where = end.where, .who = program_.launch().title,
                   .scene = end.scene};
   if (!end.message.empty() && program_.has_earlier_error(end)) {
-    finding.former_clauses = {clause_of(finding)};
+    finding.former_clauses = {short_clause_of(finding)};
     finding.symptom = with_first_line(end.symptom);
     finding.message += FailureText::quoting("Its last:", end.message);
   }

@@ -207,7 +207,7 @@ void ServiceRole::begin_command(const TemplateCommand& command, Duration limit, 
   commands_.emplace_back(
       std::piecewise_construct, std::tuple(std::move(on_end)),
       std::forward_as_tuple(programs_, program_, command.start,
-                            Errand::Rules{command.name, limit, /*is_repeated=*/false}));
+                            Errand::Rules{.name = command.name, .attempt_max = limit, .is_repeated = false, .is_test = true}));
 }
 
 void ServiceRole::kill_commands() {

@@ -4,9 +4,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "core/check.h"
 #include "core/text.h"
+#include "sim/programs/findings/names.h"
+#include "sim/programs/nodes/test_verdict.h"
 #include "sim/programs/search/test_plans.h"
 
 namespace tally::sim {
@@ -16,15 +19,7 @@ namespace {
 constexpr Duration kSilenceMax = std::chrono::minutes(10);
 
 std::string fingerprint_of_test(const Finding& finding) {
-  return fingerprint(Violation{Oracle::kTest, finding.rule, {}});
-}
-
-Finding finding_of_test(const FailedTest& test, uint32_t node) {
-  const FailureText message = test.name + " fails" + FailureText::quoting("", test.reason);
-  return {.oracle = Oracle::kTest,
-          .rule = clause_from(test.name),
-          .message = message.cleaned(kVerdictBytesMax),
-          .scene = Scene{test.at, node}};
+  return fingerprint(Violation{Oracle::kTest, clause_of(finding), {}});
 }
 
 }  // namespace
@@ -83,48 +78,13 @@ VirtualTime TestRole::judge_if_over() {
   return VirtualTime::max();
 }
 
-Finding TestRole::finding_of_hang(const TestReport& report) const {
-  const std::string name = report.running.empty() ? "the test" : clause_from(report.running);
-  const std::string why =
-      calm_ == nullptr || calm_->is_cut_short
-          ? ""
-          : fmt::format(", although it takes {} ms without faults (--set duration_ms=N adds time)",
-                        with_commas(calm_->length / ms(1)));
-  return {Oracle::kTest, name + " does not end",
-          fmt::format("the program still runs after {} ms{}",
-                      with_commas((programs_.now() - programs_.calm_until()) / ms(1)), why) +
-              program_.last_words()};
-}
-
-// Returns nullopt if the end says no more than the failed tests do.
-std::optional<Finding> TestRole::finding_of_end(const TestReport& report) const {
-  const std::optional<ProgramExit> exit = program_.machine().exit();
-  if (!exit) return finding_of_hang(report);
-  const Ending& end = program_.last_ending();
-  const auto tells_of_end = [&](const FailedTest& test) {
-    const auto quotes = [&](const std::string& line) {
-      return line_has(line, end.first_line().substr(0, 24));
-    };
-    return test.name == report.running ||
-           (!end.message.empty() && std::ranges::any_of(test.reason, quotes));
-  };
-  const bool is_sudden =
-      exit->signal != 0 || !report.running.empty() || (report.is_cut_short && end.is_crash());
-  if (exit->has_failed() && (report.failed.empty() || is_sudden)) {
-    if (std::ranges::any_of(report.failed, tells_of_end)) return std::nullopt;
-    return Finding{
-        .oracle = Oracle::kTest,
-        .rule = clause_from(report.running.empty() ? program_.parting_symptom() : report.running),
-        .message = "the test " + program_.exit_text() +
-                   (end.message.empty() ? program_.last_words()
-                                        : FailureText::quoting("It says:", end.message)),
-        .scene = end.scene};
-  }
-  if (report.broken_plan.empty()) return std::nullopt;
-  return Finding{.oracle = Oracle::kTest,
-                 .rule = "the test breaks its TAP plan",
-                 .message = report.broken_plan,
-                 .scene = end.scene};
+std::string TestRole::why_late() const {
+  std::string text = fmt::format("the program still runs after {} ms",
+                                 with_commas((programs_.now() - programs_.calm_until()) / ms(1)));
+  if (calm_ == nullptr || calm_->is_cut_short) return text;
+  return text + fmt::format(
+                    ", although it takes {} ms without faults (--set duration_ms=N adds time)",
+                    with_commas(calm_->length / ms(1)));
 }
 
 bool TestRole::fails_without_faults(const Finding& finding) const {
@@ -150,7 +110,7 @@ void TestRole::set_doubtful_aside(std::vector<Finding>& findings) {
   std::vector<std::string> messages;
   std::erase_if(findings, [&](const Finding& one) {
     if (!has_new_lack && !fails_without_faults(one)) return false;
-    programs_.findings.remark("a lack may explain the failure of " + one.rule);
+    programs_.findings.remark("a lack may explain the failure of " + short_clause_of(one));
     messages.push_back(one.message.text());
     return true;
   });
@@ -167,27 +127,23 @@ void TestRole::judge() {
   program_.flush_lines();  // some runners name a test before it runs, and end the line afterwards
   const TestReport report = output_.report();
   const std::optional<ProgramExit> exit = program_.machine().exit();
-  std::vector<Finding> findings;
-  for (const FailedTest& test : report.failed) {
-    if (exit && !exit->has_failed() && !report.is_tap) {
-      programs_.findings.remark(
-          fmt::format("{} seems to fail, but the exit code is 0", clause_from(test.name)));
-    } else {
-      findings.push_back(finding_of_test(test, program_.number()));
-    }
-  }
-  if (std::optional<Finding> end = finding_of_end(report)) findings.push_back(std::move(*end));
-  if (report.is_empty) programs_.findings.call_vacuous("the command runs no test");
-  if (exit) programs_.say(program_.number(), program_.exit_text());
-  result_.is_cut_short =
-      !exit || exit->signal != 0 || report.is_cut_short || !report.running.empty();
-  if (result_.is_cut_short)
-    programs_.findings.remark(
-        "the program does not get to its end, so any later tests have not run");
+  TestVerdict verdict = judge_test(report, {.node = number(),
+                                            .exit = exit,
+                                            .cause = program_.parting_end(),
+                                            .last_words = program_.last_words(),
+                                            .why_late = why_late()});
+  if (exit) programs_.say(number(), program_.exit_text());
+  for (const std::string& remark : verdict.remarks) programs_.findings.remark(remark);
+  programs_.findings.call_vacuous(verdict.vacuity);
+  result_.is_cut_short = verdict.is_cut_short;
+  result_.skipped_count = report.skipped_count;
+  std::vector<Finding>& findings = verdict.findings;
   for (const Finding& finding : findings) result_.failed.insert(fingerprint_of_test(finding));
   set_doubtful_aside(findings);
+  const std::string& sought = programs_.spec.sought_clause;
   std::ranges::stable_sort(findings, {}, [&](const Finding& one) {
-    return std::pair(one.rule != programs_.spec.sought_clause, fails_without_faults(one));
+    return std::tuple(clause_of(one) != sought, short_clause_of(one) != sought,
+                      fails_without_faults(one));
   });
   programs_.findings.report_independent(findings);
 }

@@ -39,8 +39,7 @@ class TestRole final : public ProcessHost {
   VirtualTime judge_if_over();
   VirtualTime deadline() const;
   void judge();
-  std::optional<Finding> finding_of_end(const TestReport& report) const;
-  Finding finding_of_hang(const TestReport& report) const;
+  std::string why_late() const;
   bool fails_without_faults(const Finding& finding) const;
   void set_doubtful_aside(std::vector<Finding>& findings);
 
