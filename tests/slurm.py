@@ -294,6 +294,7 @@ class SlurmSweep(unittest.TestCase):
         self.assertEqual(process.wait(timeout=10), 130)
 
     def test_bad_input_submits_nothing(self):
+        (self.folder / "job.sh").write_text("echo my own job\n")
         for arguments, code, words in (
                 (["--seeds", "9..1"], 2, "give A..B"),
                 (["--seeds", "1..2"], 2, "more parts than seeds"),
@@ -307,6 +308,7 @@ class SlurmSweep(unittest.TestCase):
                 ([*SEEDS, "--set", "nodez=3"], 2, "nodez"),
                 ([*SEEDS, "--program", "./gone"], 2, "no such program"),
                 ([*SEEDS, "--out", "100%"], 2, "without %"),
+                ([*SEEDS, "--out", "."], 2, "job.sh, which no sweep has written"),
                 ([*SEEDS, "--out", "held"], 3, "Not a directory"),
                 ([*SEEDS, "--sbatch=--partition=gone"], 3, "invalid partition")):
             with self.subTest(arguments):

@@ -27,7 +27,6 @@
 #include "sim/cli/runner/load.h"
 #include "sim/cli/runner/run.h"
 #include "sim/cli/runner/seeds.h"
-#include "sim/cli/sweep/junit.h"
 #include "sim/cli/sweep/merge.h"
 #include "sim/cli/sweep/sweep.h"
 #include "sim/cli/sweep/sweep_page.h"
@@ -110,11 +109,7 @@ int sweep_command(const SubjectChoice& choice, const SweepFlags& flags, SweepOpt
   if (flags.shrink && options.out_directory.empty())
     return usage_error("--shrink needs --out DIR, where it saves the shrunk runs");
   // This comes before load(), which lists the files that programs see.
-  if (!options.junit_file.empty() && !prepare_junit_file(options.junit_file))
-    return kExitEnvironment;
-  // If this sweep ends without results, `merge` must not take older ones for them.
-  if (!options.out_directory.empty()) std::remove(results_path(options).c_str());
-  remove_page(options.out_directory);
+  if (const int code = prepare_sweep_files(options); code != kExitOk) return code;
   options.scenario_name = flags.scenario;
   LoadedRun loaded;
   error = load(choice, flags.scenario, loaded);

@@ -88,7 +88,7 @@ targets_of_file() {  # FILE
     servers/search_bench_test.py) echo tallysim tallyd mutate_sync ;;
     servers/servers_test.py) echo tallysim tallyd tallyctl ;;
     checker/* | servers/* | archive* | excuses* | overview* | play* | report* | server_* | \
-      *_page_test.py)
+      own_files* | *_page_test.py)
       echo tallysim
       ;;
     *) echo tallysim tallyd tallyctl tallyproxy tally_shared ;;

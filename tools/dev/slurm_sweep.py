@@ -35,6 +35,8 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 USAGE, ENVIRONMENT, UNDECIDED, UNSUPPORTED = 2, 3, 4, 5
 # Jobs outlive a restart of Slurm's controller, so this program waits for it too.
 OUTAGE_SECONDS_MAX = 600
+SCRIPT_START = b"#!/bin/sh\n# The program's SHA-256: "
+PAGE_START = b"<!doctype html><!-- from a sweep of tallysim -->"
 
 Summary = dict[str, Any]
 
@@ -87,6 +89,14 @@ class Sweep:
             if done.returncode != 0 and not done.stdout:  # the run without faults has failed
                 raise Failed(done.returncode, done.stderr.strip())
 
+    @staticmethod
+    def refuse_foreign_file(path: pathlib.Path, start: bytes) -> None:
+        """Fails if `path` exists, and does not begin as the file that a sweep writes there."""
+        if path.is_symlink() or path.is_dir() or (
+                path.exists() and path.read_bytes()[:len(start)] not in (start, b"")):
+            raise Failed(USAGE, f"--out would replace {path}, which no sweep has written; move it "
+                                "away, or give another --out")
+
     def prepare_folder(self) -> None:
         """Writes the job's script, and a copy of the program that no later build can change."""
         options = self.options
@@ -96,13 +106,16 @@ class Sweep:
         limit += [] if options.shrink is None else ["--shrink", options.shrink]
         command = shlex.join([str(copy), "sweep", "--seeds", options.seeds, "--out",
                               str(self.folder), *limit, *self.sweep_arguments])
-        text = (f"#!/bin/sh\n# The program's SHA-256: "
-                f"{hashlib.sha256(program.read_bytes()).hexdigest()}\n"
+        text = (f"{SCRIPT_START.decode()}{hashlib.sha256(program.read_bytes()).hexdigest()}\n"
                 "# A cluster file may name programs that lie beside the original.\n"
                 f'PATH="$PATH":{shlex.quote(str(program.resolve().parent))}\n'
                 f'exec {command} --jobs "$1" '
                 f'--shard "$(($2 + SLURM_ARRAY_TASK_ID))/{options.shards}"\n')
         script = self.folder / "job.sh"
+        self.refuse_foreign_file(self.folder / "index.html", PAGE_START)
+        self.refuse_foreign_file(script, SCRIPT_START)
+        if not script.exists():
+            self.refuse_foreign_file(copy, program.read_bytes())
         if script.exists() and script.read_text("utf-8") == text:
             return
         if script.exists() and (self.jobs.queue() or any(self.folder.glob("sweep-*.json"))):

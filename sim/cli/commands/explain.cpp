@@ -10,6 +10,7 @@
 #include "sim/cli/output/overview.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/runner/load.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/explain/explain.h"
 #include "sim/explain/layout.h"
 #include "sim/plan/page_mark.h"
@@ -106,7 +107,8 @@ int report_command(const SubjectChoice& choice, const RunOptions& options,
   sim::RunSpec spec;
   const std::string error = prepare(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
-  if (!may_write_file(out)) return kExitEnvironment;
+  if (const int code = check_named_file("--out", out, FileKind::kExport); code != kExitOk)
+    return code;
   return run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
     // An expected violation stays, because the report is there to show it.
     if (!result.violation) sim::apply_expectations(loaded.scenario, result);

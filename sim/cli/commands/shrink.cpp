@@ -15,6 +15,7 @@
 #include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/load.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/runner/run.h"
 #include "sim/cli/runner/shared_runs.h"
 #include "sim/cli/runner/supervisor.h"
@@ -163,7 +164,8 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
 
   // Check immediately whether the output file can be written. Otherwise, the user would notice a
   // wrong path only after a minute of work.
-  if (!may_write_file(options.out)) return kExitEnvironment;
+  if (const int code = check_named_file("--out", options.out, FileKind::kScenario); code != kExitOk)
+    return code;
   sim::Scenario kept;
   error = keep_failed_expectation(loaded.scenario, spec, kept);
   if (!error.empty()) {

@@ -370,7 +370,7 @@ bool may_write_file(const std::string& path) {
     return false;
   }
   std::fclose(file);
-  if (!is_there) fs::remove(path, ignored);
+  if (!is_there) fs::remove(fs::canonical(path, ignored), ignored);  // not a link that leads to it
   return true;
 }
 

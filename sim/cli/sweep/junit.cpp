@@ -12,7 +12,7 @@
 
 #include "core/text.h"
 #include "sim/cli/output/output.h"
-#include "sim/cli/runner/load.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/sweep/xml.h"
 
 namespace tally::tools {
@@ -156,14 +156,24 @@ std::string junit_document(const std::string& flags, const std::vector<JunitCase
   return all.add(suite).document();
 }
 
+bool lies_below(const std::string& path, const std::string& directory) {
+  if (directory.empty()) return false;
+  std::error_code ignored;
+  const std::filesystem::path way = std::filesystem::relative(
+      std::filesystem::absolute(path, ignored).parent_path(), directory, ignored);
+  return !way.empty() && *way.begin() != "..";
+}
+
 }  // namespace
 
-bool prepare_junit_file(const std::string& path) {
-  if (!may_write_file(path)) return false;
+int prepare_junit_file(const std::string& path, const std::string& out_directory) {
+  if (path.empty()) return kExitOk;
+  const FileKind kind = lies_below(path, out_directory) ? FileKind::kOwnJunit : FileKind::kAnyJunit;
+  if (const int code = check_named_file("--junit", path, kind); code != kExitOk) return code;
   std::error_code ignored;
   if (std::filesystem::is_regular_file(std::filesystem::symlink_status(path, ignored)))
     std::filesystem::remove(path, ignored);
-  return true;
+  return kExitOk;
 }
 
 std::string junit_xml(const sim::SweepRecord& record, const SweepVerdict& verdict) {

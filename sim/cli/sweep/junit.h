@@ -9,8 +9,9 @@
 namespace tally::tools {
 
 // Checks that the report can be written, and removes an older one, which would otherwise stand for
-// a sweep that has ended early. Prints the error, and returns false, if that fails.
-bool prepare_junit_file(const std::string& path);
+// a sweep that has ended early. Below `out_directory`, only a report of Tally may be replaced.
+// Returns kExitOk, also if `path` is empty. Otherwise prints the error, and returns the exit code.
+int prepare_junit_file(const std::string& path, const std::string& out_directory);
 
 std::string junit_xml(const sim::SweepRecord& record, const SweepVerdict& verdict);
 

@@ -101,9 +101,11 @@ std::string read_results(
 }
 
 int merge_command(const MergeOptions& options) {
-  remove_page(options.out_directory);
+  if (!remove_page(options.out_directory)) return kExitUsage;
+  if (const int code = prepare_junit_file(options.junit_file, options.out_directory);
+      code != kExitOk)
+    return code;
   const bool has_junit = !options.junit_file.empty();
-  if (has_junit && !prepare_junit_file(options.junit_file)) return kExitEnvironment;
   sim::SweepRecord record;
   for (const std::string& path : options.paths) {
     const std::string error = read_results(path, record, [&](const std::filesystem::path& file) {

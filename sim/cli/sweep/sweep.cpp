@@ -6,17 +6,20 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <optional>
 
 #include "core/text.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/output/wording.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/runner/shared_runs.h"
 #include "sim/cli/runner/supervisor.h"
 #include "sim/cli/sweep/coverage.h"
@@ -190,8 +193,8 @@ class Sweep {
       say(announcement_of(record_.failures.emplace_back(run), other, spec));
     }
     if (options_.out_directory.empty() || !has_spec) return;
-    write_text_file(
-        capsule_path(options_, run.seed),
+    write_own_file(
+        capsule_path(options_, run.seed), FileKind::kCapsule,
         sim::capsule_text(sim::make_capsule(spec, result, commit_id(), options_.scenario)));
   }
 
@@ -330,7 +333,7 @@ class Sweep {
     const bool is_cancelled =
         record_.is_interrupted && interrupted == SIGTERM && !options_.shard.empty();
     if (options_.out_directory.empty() || is_cancelled) return;
-    write_text_file(results_path(options_), json_lines_);
+    write_own_file(results_path(options_), FileKind::kResults, json_lines_);
   }
 
   bool write_junit(const SweepVerdict& verdict) const {
@@ -355,6 +358,34 @@ class Sweep {
   std::string json_lines_;        // see output_json()
 };
 
+// Returns what the sweep may write under this name for one of its seeds, or nullopt.
+std::optional<FileKind> kind_of_seed_file(const SweepOptions& options, const std::string& name) {
+  const size_t dash = name.find('-');
+  if (dash == name.npos) return std::nullopt;
+  uint64_t seed = 0;
+  const char* end = name.data() + name.size();
+  const auto [rest, error] = std::from_chars(name.data() + dash + 1, end, seed);
+  if (error != std::errc() || seed < options.first_seed || seed > options.last_seed)
+    return std::nullopt;
+  if (capsule_path(options, seed).ends_with("/" + name)) return FileKind::kCapsule;
+  int ordinal = 1;
+  if (*rest == '-') std::from_chars(rest + 1, end, ordinal);
+  if (options.shrink_ns > 0 && name == story_name(seed, ordinal)) return FileKind::kStory;
+  return std::nullopt;
+}
+
+// Nobody knows yet which seeds will fail, so this asks for the names of all.
+bool may_take_all_names(const SweepOptions& options) {
+  bool is_allowed = may_take_name(page_path(options.out_directory), FileKind::kPage);
+  is_allowed &= may_take_name(results_path(options), FileKind::kResults);
+  std::error_code ignored;  // sweep() makes the directory, or reports the error
+  for (const auto& entry : std::filesystem::directory_iterator(options.out_directory, ignored)) {
+    if (const std::optional<FileKind> kind = kind_of_seed_file(options, entry.path().filename()))
+      is_allowed &= may_take_name(entry.path(), *kind);
+  }
+  return is_allowed;
+}
+
 }  // namespace
 
 std::string capsule_path(const SweepOptions& options, uint64_t seed) {
@@ -367,6 +398,17 @@ std::string results_path(const SweepOptions& options) {
   std::string part = options.shard.empty() ? "" : "-" + options.shard;
   std::replace(part.begin(), part.end(), '/', '-');
   return fmt::format("{}/sweep{}.json", options.out_directory, part);
+}
+
+int prepare_sweep_files(const SweepOptions& options) {
+  const std::string& directory = options.out_directory;
+  if (!directory.empty() && !may_take_all_names(options)) return kExitUsage;
+  if (const int code = prepare_junit_file(options.junit_file, directory); code != kExitOk)
+    return code;
+  if (directory.empty()) return kExitOk;
+  // If this sweep ends without results, `merge` must not take older ones for them.
+  unlink(results_path(options).c_str());
+  return remove_page(directory) ? kExitOk : kExitUsage;
 }
 
 int sweep(const SweepOptions& options) {

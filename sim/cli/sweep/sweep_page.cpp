@@ -11,6 +11,7 @@
 
 #include "core/text.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/sweep/merge.h"
 #include "sim/cli/sweep/sweep_stories.h"
 #include "sim/plan/page_mark.h"
@@ -36,6 +37,7 @@ bool fetch_timeline(const FailureKind& runs, const sim::FailureStory& story,
     std::error_code error;
     if (!fs::is_regular_file(source, error)) continue;
     if (fs::equivalent(source, target, error)) return true;
+    if (!may_take_name(target, FileKind::kPage)) return false;
     fs::copy_file(source, target, fs::copy_options::overwrite_existing, error);
     return is_done_with(target, error);
   }
@@ -97,7 +99,8 @@ bool write_shard_page(const SweepOptions& options, sim::SweepRecord& record) {
   flock(lock, LOCK_EX);
   add_finished_shards(options, record);
   const bool is_whole = record.parts.size() == record.parts.front().shard_count;
-  const fs::path draft = fs::path(results_path(options)).replace_extension("html");
+  const fs::path draft =
+      fs::path(results_path(options)).replace_extension(fmt::format("draft-{}.html", getpid()));
   const bool is_written = write_page_file(
       draft, record, verdict_of(record, is_whole ? SweepScope::kWhole : SweepScope::kShard));
   std::error_code error;
@@ -110,8 +113,11 @@ bool write_shard_page(const SweepOptions& options, sim::SweepRecord& record) {
 
 std::string page_path(const std::string& directory) { return fs::path(directory) / "index.html"; }
 
-void remove_page(const std::string& directory) {
-  if (!directory.empty()) unlink(page_path(directory).c_str());
+bool remove_page(const std::string& directory) {
+  if (directory.empty()) return true;
+  if (!may_take_name(page_path(directory), FileKind::kPage)) return false;
+  unlink(page_path(directory).c_str());
+  return true;
 }
 
 void note_origin(const fs::path& file, sim::SweepRecord& record) {
@@ -122,6 +128,8 @@ void note_origin(const fs::path& file, sim::SweepRecord& record) {
 bool write_sweep_page(const SweepOptions& options, sim::SweepRecord record,
                       const SweepVerdict& verdict) {
   if (options.out_directory.empty()) return true;
+  // The user may have written a page while the seeds ran.
+  if (!may_take_name(page_path(options.out_directory), FileKind::kPage)) return false;
   sim::SweepRecord::Part part{
       .flags = run_flags(options.choice, options.scenario_name, options.assignments),
       .first_seed = options.first_seed,
@@ -151,7 +159,8 @@ int sweep_report_command(const SubjectChoice& choice, const std::string& source,
   sim::SweepRecord record;
   if (const std::string error = read_with_origin(source, record); !error.empty())
     return usage_error(error);
-  if (!may_write_file(out)) return kExitEnvironment;
+  if (const int code = check_named_file("--out", out, FileKind::kExport); code != kExitOk)
+    return code;
   add_missing_timelines(choice, fs::absolute(out).parent_path(), record);
   if (!write_page_file(out, record, verdict_of(record, SweepScope::kWhole)))
     return kExitEnvironment;

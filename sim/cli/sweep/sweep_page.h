@@ -12,8 +12,8 @@ namespace tally::tools {
 
 std::string page_path(const std::string& directory);
 // Call this first, so that a command which ends early leaves no page of an earlier sweep.
-// Does nothing if `directory` is empty.
-void remove_page(const std::string& directory);
+// Does nothing if `directory` is empty. Returns false if the page is the user's own.
+bool remove_page(const std::string& directory);
 
 // Notes that the failures which `record` has just got are from the results in `file`. Their
 // capsules and timelines lie beside that file.

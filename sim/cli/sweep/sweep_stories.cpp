@@ -16,6 +16,7 @@
 #include "sim/cli/commands/shrink.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/runner/child.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/runner/run.h"
 #include "sim/cli/sweep/sweep_summary.h"
 #include "sim/explain/explain.h"
@@ -49,8 +50,7 @@ class StoryTeller {
                                         int ordinal) {
     std::string remarks;
     if (shrink_time) {
-      const std::string path = fmt::format("{}/story-{}{}.txtpb", options_.out_directory, run_.seed,
-                                           ordinal > 1 ? fmt::format("-{}", ordinal) : "");
+      const std::string path = options_.out_directory + "/" + story_name(run_.seed, ordinal);
       Step step = take_step("shrinking", *shrink_time + kStoryRunTimeMax,
                             [&](Channel&) { return shrink_to(path, *shrink_time); });
       const std::string command =
@@ -88,13 +88,15 @@ class StoryTeller {
 
   // The name of a timeline depends on the final story, which the child that draws it cannot know.
   fs::path draft_path() const {
-    return fs::path(options_.out_directory) / fmt::format("timeline-{}.html", run_.seed);
+    return fs::path(options_.out_directory) /
+           fmt::format("timeline-{}.draft-{}.html", run_.seed, pid_);
   }
   sim::FailureStory with_timeline(const Step& step, sim::FailureStory story) const {
     if (options_.out_directory.empty()) return story;
     std::error_code ignored;  // the page then has no link
-    if (step.is_done)
-      fs::rename(draft_path(), draft_path().replace_filename(timeline_name(story)), ignored);
+    const fs::path path = draft_path().replace_filename(timeline_name(story));
+    if (step.is_done && may_take_name(path, FileKind::kPage))
+      fs::rename(draft_path(), path, ignored);
     fs::remove(draft_path(), ignored);
     return story;
   }
@@ -125,6 +127,7 @@ class StoryTeller {
   }
 
   int shrink_to(const std::string& path, std::chrono::nanoseconds time) const {
+    if (!may_take_name(path, FileKind::kStory)) return kExitUsage;
     ShrinkOptions shrink;
     shrink.run.scenario = capsule_path(options_, run_.seed);
     shrink.out = path;
@@ -213,6 +216,7 @@ class StoryTeller {
   const StoryHeartbeat& heartbeat_;
   const sim::FailedRun& run_;
   const std::chrono::nanoseconds run_time_max_;
+  const pid_t pid_ = getpid();  // keeps the name of a draft apart from the user's files
   bool is_ended_ = false;
 };
 
@@ -261,7 +265,7 @@ void add_missing_timelines(const SubjectChoice& choice, const std::string& direc
     sim::FailureStory story{run.seed, "", ""};
     if (record.stories.contains(run.kind)) story = record.stories.at(run.kind);
     fs::path path = saved_capsule(run);
-    if (!story.explain.empty()) path.replace_filename(fmt::format("story-{}.txtpb", story.seed));
+    if (!story.explain.empty()) path.replace_filename(story_name(story.seed, 1));
     std::error_code ignored;
     if (fs::exists(path.parent_path() / timeline_name(story), ignored) ||
         !fs::is_regular_file(path, ignored))
@@ -269,6 +273,10 @@ void add_missing_timelines(const SubjectChoice& choice, const std::string& direc
     StoryTeller teller(options, heartbeat, run, std::chrono::minutes(1));
     if (const auto told = teller.retell(path, story)) record.stories[run.kind] = *told;
   }
+}
+
+std::string story_name(uint64_t seed, int ordinal) {
+  return fmt::format("story-{}{}.txtpb", seed, ordinal > 1 ? fmt::format("-{}", ordinal) : "");
 }
 
 std::string timeline_name(const sim::FailureStory& story) {

@@ -24,6 +24,8 @@ void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
 void add_missing_timelines(const SubjectChoice& choice, const std::string& directory,
                            sim::SweepRecord& record);
 
+// The name of the scenario that shrinking writes. `ordinal` counts the stories of a seed from 1.
+std::string story_name(uint64_t seed, int ordinal);
 // The name of the file that draws the run of `story`. It has a hash of the story, because another
 // sweep in the same directory or the same merge may have the same seed.
 std::string timeline_name(const sim::FailureStory& story);
