@@ -149,6 +149,24 @@ serve(answer if ID == 1 else forward)""")
             summary = self.summary("1..10", "--set", "workload.clients=3")
             self.assertGreater(summary["work"]["requests"]["poll"]["answered"], 20)
 
+    def test_a_sweep_in_which_no_open_watch_streams_is_inconclusive(self):
+        # Its watches deliver the history, and break at the first change after they have opened.
+        node = STORE.replace("serve(answer)", """
+opened = {}
+def replay(client, verb, *words):
+    if verb == "watch":
+        opened[client] = len(changes)
+    is_broken = verb == "poll" and opened.get(client) != len(changes)
+    return "failed" if is_broken else answer(client, verb, *words)
+serve(replay)""") % "reply"
+        for top, write, watch in (WATCH, "put", "watch 1"), (LOG, "append", "watch k0 0"):
+            plan = operations(f"{write} k0 a", watch, "poll", f"{write} k0 b", "poll")
+            scenario = "--scenario", self.story(plan + fault("PAUSE", 200), 300)
+            self.python(node, top, client=CLIENT)
+            self.assertIn("no new events from open watches", self.sweep("1..1", *scenario, code=4))
+            self.store(top=top)
+            self.sweep("1..1", *scenario)
+
     def test_a_sweep_finds_a_lost_delete_and_shrinks_it(self):
         self.store("' '.join(one for one in reply.split() if '=nil' not in one)",
                    WATCH + " survives: [PAUSE]")

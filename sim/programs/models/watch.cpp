@@ -100,6 +100,9 @@ class WatchModel final : public Model {
     Model::count_checks(call, checks);
     if (call.function == "poll")
       count_check(checks["polls with events"], !answer_of(streams_, call).events.empty());
+    // Broken watches are seldom polled, so the row above may have too few attempts to be judged.
+    // This row covers the whole run, and makes a sweep inconclusive if it stays empty.
+    checks["new events from open watches"].good = watches_.streamed_count();
   }
 
  private:

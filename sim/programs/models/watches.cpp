@@ -135,7 +135,16 @@ int64_t Watches::revision_for(const std::string& word, const Watcher& watcher,
   return std::max(least_, whole_number_in(word).value_or(oldest_));
 }
 
+bool Watches::is_streamed(const WatchEvent& event, const Watcher& watcher) const {
+  const auto write = last_writes_.find({event.key, event.value});
+  // All deletes of a key look alike, so the revision must be new too.
+  return write != last_writes_.end() && write->second > watcher.old_write_count &&
+         event.revision > watcher.old_revision;
+}
+
 void Watches::prepare(size_t watcher, uint64_t end_count, ClientCall& call) {
+  if (call.function == "put" || call.function == "delete" || call.function == "append")
+    last_writes_[{call.key, call.arguments.empty() ? "nil" : call.arguments[0]}] = ++write_count_;
   Watcher& one = watchers_[watcher];
   if (std::exchange(one.end_count, end_count) != end_count) one.opened_by.reset();
   if (call.function == "poll") {
@@ -167,8 +176,11 @@ void Watches::on_end(size_t watcher, size_t index, const ClientCall& call) {
     one.opened_by = index;
     one.stream = stream;
     one.next[stream] = asked;
+    one.old_write_count = write_count_;
+    one.old_revision = newest_.contains(stream) ? newest_.at(stream) : -1;
   }
   for (const WatchEvent& event : answer.events) {
+    if (call.function == "poll" && is_streamed(event, one)) ++streamed_count_;
     newest_[stream] = std::max(newest_[stream], event.revision);
     if (is_of_watch(call)) one.next[stream] = std::max(one.next[stream], event.revision + 1);
   }

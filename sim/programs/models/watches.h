@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "sim/programs/models/model.h"
@@ -56,6 +57,9 @@ class Watches {
     uint64_t end_count = 0;           // of its program at that time
     std::string stream;
     std::map<std::string, int64_t> next;  // of each stream that it has ever watched
+    // When its watch was opened: how many writes had been sent, and the newest known revision.
+    uint64_t old_write_count = 0;
+    int64_t old_revision = -1;
   };
 
   explicit Watches(Streams streams) : streams_(streams) {}
@@ -68,8 +72,12 @@ class Watches {
   const std::map<size_t, Watcher>& watchers() const { return watchers_; }
   // The highest revision that an answer has shown, by stream.
   const std::map<std::string, int64_t>& newest() const { return newest_; }
+  // How many events open watches have delivered for writes that were sent after they had opened.
+  // Older events only show that the server can read its history.
+  uint64_t streamed_count() const { return streamed_count_; }
 
  private:
+  bool is_streamed(const WatchEvent& event, const Watcher& watcher) const;
   int64_t revision_for(const std::string& word, const Watcher& watcher,
                        const std::string& stream) const;
 
@@ -78,6 +86,10 @@ class Watches {
   int64_t oldest_ = least_;  // that no compaction may have taken
   std::map<std::string, int64_t> newest_;
   std::map<size_t, Watcher> watchers_;
+  uint64_t write_count_ = 0;
+  // By key and value, the value of `write_count_` after the last such write was sent.
+  std::map<std::pair<std::string, std::string>, uint64_t> last_writes_;
+  uint64_t streamed_count_ = 0;
 };
 
 std::string watch_request(const std::string& stream, const std::string& revision);
