@@ -25,6 +25,8 @@ struct FailedRun {
   std::string message;  // what has happened
   std::string replay;   // the command that repeats the run
   std::string origin;   // the path of the results that have this run; may be empty
+  // The sweep has ended while it confirmed this violation. Saved results have only the message.
+  bool is_cut_short = false;
 };
 
 // What has led to one kind of violation.

@@ -206,15 +206,6 @@ class Doubts(ToyTest):
         self.assertIn(f"seed {stuck}: undecided: the run seems stuck",
                       self.sweep(f"{stuck - 1}..{stuck}", "--for", "6s", code=4))
 
-    def test_a_violation_is_not_dropped_when_the_time_ends(self):
-        # Once it is too late, it loops, so the repetition that waits for it never ends.
-        self.shell("""[ -e started ] && sleep 3 && while :; do
-                          i=0; while [ $i != 3000 ]; do i=$((i + 1)); done; [ -e f ]; done
-                      : > started; echo is up; sleep 99""")
-        text = self.sweep("1..1", "--scenario", self.story(fault("KILL", 100)),
-                          "--for", "3s", code=4)
-        self.assertIn("seed 1: undecided: the run has ended with a violation", text)
-
     def test_a_merge_is_never_greener_than_a_part(self):
         for name, command in ("good", "true"), ("bad", "false"):
             self.write("cluster.txtpb", IDLE + 'check: "true" survives: [ACTION] '

@@ -213,7 +213,7 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
           supervisor_of(spec.subject)
               .confirmed(
                   result.spec, [&](const RunSpec& one) { return runner.run(one); },
-                  [&](const RunSpec&) { return result.after; }, nullptr);
+                  [&](const RunSpec&) { return result.after; }, nullptr, nullptr);
       if (is_shrink_interrupted == 0) result.after = confirmed;
     }
     if (fingerprint(result.after) != fingerprint(result.before)) {

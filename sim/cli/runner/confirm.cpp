@@ -20,6 +20,23 @@
 namespace tally::tools {
 namespace {
 
+constexpr std::string_view kNotRepeated =
+    " [not repeated: the sweep has ended before a second run could confirm this violation]";
+constexpr std::string_view kNotTriedOnMildDisk =
+    " [may need disk.harsh: the sweep has ended before the run without it]";
+
+sim::RunResult with_caveat(sim::RunResult result, std::string_view caveat) {
+  result.violation->message += caveat;
+  for (sim::Violation& other : result.also) other.message += caveat;
+  return result;
+}
+
+// The summary of a sweep shows only one message for each failure, but counts all remarks.
+sim::RunResult unrepeated(sim::RunResult result) {
+  ++result.remarks["a violation was not repeated, because the sweep has ended"];
+  return with_caveat(std::move(result), kNotRepeated);
+}
+
 sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
                                const RunForResult& run) {
   sim::RunResult second = run(spec);
@@ -46,7 +63,7 @@ sim::RunResult repeated_result(const sim::RunSpec& spec, sim::RunResult first,
 }
 
 // Returns the last lines that the programs print in this run, and their stacks.
-std::string last_log_lines(sim::RunSpec spec) {
+std::string last_log_lines(sim::RunSpec spec, const GoesOn& goes_on) {
   constexpr size_t kLogLinesMax = 12;
   constexpr uint64_t kWallNsMax = 300'000'000'000;
   const auto collect = [&](Channel& parent) {
@@ -63,7 +80,9 @@ std::string last_log_lines(sim::RunSpec spec) {
     if (scene) parent.write(stacks_text(scene->stacks));
     return kExitOk;
   };
-  return output_of_child(collect, kWallNsMax).value_or("");
+  Child child(collect);
+  const GoesOn is_in_time = for_ns(kWallNsMax);
+  return child.read_all([&] { return is_in_time() && goes_on(); }) ? child.received : "";
 }
 
 std::shared_ptr<const sim::TestRun> calm_test_of(const sim::RunResult& result) {
@@ -77,7 +96,7 @@ Trial failed_trial(int exit_code, const std::string& reason) {
 }
 
 void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
-                      const std::string& flags, Trial& trial) {
+                      const std::string& flags, const GoesOn& goes_on, Trial& trial) {
   // Most bugs of these kinds need no fault, so they are no sign of a wrong cluster file.
   trial.stops_sweep = !result.violates(sim::Oracle::kWatch) &&
                       !result.violates(sim::Oracle::kIsolation) &&
@@ -89,7 +108,7 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
                   trial.stops_sweep ? "no seeds were swept, because " : "", fingerprint(result));
   std::string help;
   if (trial.stops_sweep) {
-    if (result.digest != 0) help = last_log_lines(spec);
+    if (result.digest != 0) help = last_log_lines(spec, goes_on);
     help +=
         result.is_unsupported()
             ? "This is a limit of the simulator, and says nothing about the programs.\n"
@@ -117,7 +136,8 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
 }  // namespace
 
 sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                             const RunForResult& run_shared, RepeatCounts* repeated) {
+                             const RunForResult& run_shared, RepeatCounts* repeated,
+                             const OnInterim& on_interim) {
   constexpr int kRepeatCountMax = 3;
   // While a sweep may still be green, a violation must come out at once. Its repetition then waits.
   sim::RunSpec first = spec;
@@ -125,10 +145,12 @@ sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
   sim::RunResult result = run_shared ? run_shared(first) : run(first);
   if (!result.violation || (repeated != nullptr && result.is_known())) return result;
   if (repeated == nullptr || (*repeated)[fingerprint(result)] < kRepeatCountMax) {
+    if (on_interim) on_interim(unrepeated(result));
     result = repeated_result(spec, std::move(result), run);
     if (repeated != nullptr && result.violation) ++(*repeated)[fingerprint(result)];
   }
   if (!spec.params.disk().harsh() || !result.violation) return result;
+  if (on_interim) on_interim(with_caveat(result, kNotTriedOnMildDisk));
   const sim::RunResult mild = run(without_harsh_disk(spec));
   result.cpu_ns += mild.cpu_ns;
   result.violation->message += harsh_disk_text(fingerprint(result), mild);
@@ -165,7 +187,7 @@ std::shared_ptr<const sim::TestRun> run_calm_test(const sim::Subject& subject) {
   return calm_test_of(result);
 }
 
-Trial try_without_faults(const SweepOptions& options) {
+Trial try_without_faults(const SweepOptions& options, const std::function<bool()>& is_interrupted) {
   std::vector<std::string> assignments = options.assignments;
   std::erase_if(assignments, [&](const std::string& one) {
     return options.subject.has_test || one.starts_with("faults.") || one.starts_with("network.");
@@ -179,32 +201,37 @@ Trial try_without_faults(const SweepOptions& options) {
   SweepProgress progress{std::chrono::nanoseconds(options.progress_ns)};
   // Each run has its own process, whose id and addresses must not matter.
   const GoesOn is_in_time = for_ns(options.wall_ns_max);
-  bool is_late = false;
+  bool is_cut = false;
   const auto run_once = [&](std::optional<uint64_t> stage) {
     ChildRunner runner(kNoWallLimitNs);
     runner.is_cancelled = [&] {
       progress.show([] { return "trying a run without faults"; });
-      return is_late = options.wall_ns_max > 0 && !is_in_time();
+      return is_cut = is_interrupted() || (options.wall_ns_max > 0 && !is_in_time());
     };
     runner.begin(spec, stage);
     return runner.finish(spec);
   };
   Trial trial;
   sim::RunResult result = run_once(std::nullopt);
+  const sim::RunResult first = result;
   if (!result.is_unsupported()) {
     const sim::RunResult copied = run_once(0);
-    if (copied.digest != result.digest || fingerprint(copied) != fingerprint(result)) {
+    if (!is_cut && (copied.digest != result.digest || fingerprint(copied) != fingerprint(result))) {
       result = repeated_result(spec, result,
                                [&](const sim::RunSpec&) { return run_once(std::nullopt); });
       trial.sharing_problem = "a copy of these programs does not run as they do";
     }
   }
   progress.clear();
-  if (is_late) {
+  is_cut |= is_interrupted();  // the signal may also have hit the programs
+  if (is_cut && (!first.violation || first.is_known())) {
     return failed_trial(
         kExitUndecided,
-        "no seeds were swept, because the runs without faults need longer than --for allows");
+        is_interrupted()
+            ? "no seeds were swept, because a signal has interrupted the sweep"
+            : "no seeds were swept, because the runs without faults need longer than --for allows");
   }
+  if (is_cut) result = unrepeated(first);
   trial.activity = result.activity;
   trial.calm_test = calm_test_of(result);
   trial.has_passed = result.is_ok();
@@ -230,7 +257,9 @@ Trial try_without_faults(const SweepOptions& options) {
   SubjectChoice choice = options.choice;
   if (choice.source.empty()) choice.source = options.subject.source;
   trial.exit_code = exit_code(result);
-  describe_failure(spec, result, run_flags(choice, std::string(kNoFaults), assignments), trial);
+  describe_failure(
+      spec, result, run_flags(choice, std::string(kNoFaults), assignments),
+      [&] { return !is_cut && !is_interrupted(); }, trial);
   return trial;
 }
 

@@ -15,6 +15,9 @@ using RunForResult = std::function<sim::RunResult(const sim::RunSpec&)>;
 
 // How often violations with each fingerprint have come again.
 using RepeatCounts = std::map<std::string, int>;
+// Is called before each further run of a violation, with the result that stands if that run is cut
+// short. The message of this result says what has not been checked.
+using OnInterim = std::function<void(sim::RunResult)>;
 
 // Returns run(spec). A violation is repeated first, and becomes "unsupported" if
 // the second run differs. On a harsh disk, its message gets harsh_disk_text(). If there is
@@ -22,7 +25,8 @@ using RepeatCounts = std::map<std::string, int>;
 // those that have come again a few times.
 sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
                              const RunForResult& run_shared = nullptr,
-                             RepeatCounts* repeated = nullptr);
+                             RepeatCounts* repeated = nullptr,
+                             const OnInterim& on_interim = nullptr);
 
 sim::RunSpec without_harsh_disk(sim::RunSpec spec);
 // Says whether the failure with this fingerprint needs the harsh disk. `mild` is how the run ends
@@ -47,7 +51,8 @@ struct Trial {
 };
 
 // Runs the programs twice without faults: from nothing, and from a copy of their boot. They must
-// pass, and repeat.
-Trial try_without_faults(const SweepOptions& options);
+// pass, and repeat. --for and `is_interrupted` end the runs early, but a violation that the first
+// run has found still stands.
+Trial try_without_faults(const SweepOptions& options, const std::function<bool()>& is_interrupted);
 
 }  // namespace tally::tools

@@ -41,10 +41,14 @@ class LinkedCode final : public Supervisor {
     return result.violation.has_value();
   }
   RunResult confirmed(const sim::RunSpec& spec, const RunForResult& /*run*/,
-                      const RunForResult& run_shared, RepeatCounts* /*repeated*/) const override {
+                      const RunForResult& run_shared, RepeatCounts* /*repeated*/,
+                      const OnInterim& /*on_interim*/) const override {
     return run_shared(spec);
   }
-  Trial before_sweep(const SweepOptions& /*options*/) const override { return {}; }
+  Trial before_sweep(const SweepOptions& /*options*/,
+                     const std::function<bool()>& /*is_interrupted*/) const override {
+    return {};
+  }
 };
 
 class EmulatedPrograms final : public Supervisor {
@@ -63,11 +67,13 @@ class EmulatedPrograms final : public Supervisor {
   }
   bool spoils_process(const RunResult& result) const override { return result.is_unsupported(); }
   RunResult confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                      const RunForResult& run_shared, RepeatCounts* repeated) const override {
-    return run_confirmed(spec, run, run_shared, repeated);
+                      const RunForResult& run_shared, RepeatCounts* repeated,
+                      const OnInterim& on_interim) const override {
+    return run_confirmed(spec, run, run_shared, repeated, on_interim);
   }
-  Trial before_sweep(const SweepOptions& options) const override {
-    return try_without_faults(options);
+  Trial before_sweep(const SweepOptions& options,
+                     const std::function<bool()>& is_interrupted) const override {
+    return try_without_faults(options, is_interrupted);
   }
 };
 

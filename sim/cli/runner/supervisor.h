@@ -44,9 +44,10 @@ class Supervisor {
 
   // See run_confirmed() and try_without_faults().
   virtual sim::RunResult confirmed(const sim::RunSpec& spec, const RunForResult& run,
-                                   const RunForResult& run_shared,
-                                   RepeatCounts* repeated) const = 0;
-  virtual Trial before_sweep(const SweepOptions& options) const = 0;
+                                   const RunForResult& run_shared, RepeatCounts* repeated,
+                                   const OnInterim& on_interim) const = 0;
+  virtual Trial before_sweep(const SweepOptions& options,
+                             const std::function<bool()>& is_interrupted) const = 0;
 };
 
 const Supervisor& supervisor_of(const sim::Subject& subject);

@@ -59,7 +59,12 @@ class Sweep {
   int run() {
     record_.parts.push_back({flags_, options_.first_seed, options_.last_seed, ""});
     for (const std::string& text : options_.subject.known_failures) record_.known[text];
-    trial_ = supervisor_of(options_.subject).before_sweep(options_);
+    struct sigaction action {};
+    action.sa_handler = on_interrupt;
+    sigaction(SIGINT, &action, nullptr);
+    sigaction(SIGTERM, &action, nullptr);
+    trial_ =
+        supervisor_of(options_.subject).before_sweep(options_, [] { return interrupted != 0; });
     if (trial_.exit_code != kExitOk) {
       fmt::print(stderr, "{}", trial_.shown_failure);
       if (trial_.stops_sweep) return fail_with_trial();
@@ -67,11 +72,8 @@ class Sweep {
     options_.subject.calm_test = trial_.calm_test;
     if (trial_.calm_test) record_.fail_without_faults = trial_.calm_test->failed;
     say(opening_text());
-    struct sigaction action {};
-    action.sa_handler = on_interrupt;
-    sigaction(SIGINT, &action, nullptr);
-    sigaction(SIGTERM, &action, nullptr);
     const WorkerHooks hooks{[&](const RunResult& result) { add_result(result); },
+                            [&](const RunResult& result) { add_cut_result(result); },
                             [&] { return should_stop(); }, [&] { return is_out_of_time(); },
                             [&] { progress_.show([&] { return progress_text(); }); }};
     if (!run_workers(options_, trial_.sharing_problem, hooks)) return kExitEnvironment;
@@ -102,7 +104,7 @@ class Sweep {
     write_sweep_page(options_, {}, {trial_.exit_code, {trial_.failure}});
     write_junit({trial_.exit_code, {trial_.failure}});
     say(verdict_line(trial_.exit_code, "the run without faults has not passed"));
-    return trial_.exit_code;
+    return interrupted == SIGTERM ? 128 + SIGTERM : trial_.exit_code;
   }
 
   void say(const std::string& text) const {
@@ -159,6 +161,11 @@ class Sweep {
     for (const auto& [first, second] : result.faults_coincided)
       ++record_.coincided[sim::fault_name(first) + "+" + sim::fault_name(second)];
     if (!result.is_ok() && !result.is_known()) add_failure(result);
+  }
+
+  void add_cut_result(const RunResult& result) {
+    add_result(result);
+    for (sim::FailedRun& run : record_.failures) run.is_cut_short |= run.seed == result.seed;
   }
 
   void add_failure(const RunResult& result) {

@@ -184,6 +184,7 @@ class StoryTeller {
                   Channel& parent) const {
     constexpr size_t kStoryLinesMax = 60;
     spec.explain = true;
+    spec.waits_for_recovery &= !run_.is_cut_short;  // this wait may be what has taken too long
     spec.sought_clause = sim::test_in(run_.kind);
     dup2(STDOUT_FILENO, STDERR_FILENO);  // what the code under test prints is no part of the story
     return run_in_this_process(

@@ -32,8 +32,6 @@ struct Shared {
   SeedQueue seeds;
   // The seed that each worker is currently running, or kNoSeed if the worker is idle.
   std::atomic<uint64_t> running[kJobsMax] = {};
-  // True while that seed is repeated, because it has ended with a violation.
-  std::atomic<bool> is_repeating[kJobsMax] = {};
 };
 
 // ---- Code of the worker processes
@@ -42,28 +40,30 @@ struct Shared {
 extern "C" void __gcov_dump();
 #endif
 
-// Runs one seed after the other, and sends the result of each, until no seeds are left.
+// Runs one seed after the other, and sends the result of each, until no seeds are left. An empty
+// message announces that the next result is only an interim one (see OnInterim).
 int work(const SweepOptions& options, const std::string& sharing_problem, Shared& shared,
          unsigned worker, const Channel& parent) {
   std::signal(SIGINT, SIG_IGN);  // ignore Ctrl-C; the parent process stops the workers
   begin_runs_for(parent, options.subject);
   SharedRuns runs(options.scenario, sharing_problem);
-  const auto run_alone = [&](const sim::RunSpec& spec) {
-    shared.is_repeating[worker].store(true);
-    return runs.run_alone(spec);
-  };
+  const auto run_alone = [&](const sim::RunSpec& spec) { return runs.run_alone(spec); };
   const auto run_shared = [&](const sim::RunSpec& spec) { return runs.run(spec); };
+  const auto send_interim = [&](sim::RunResult result) {
+    parent.send("");
+    parent.send(packed(std::move(result)));
+  };
   RepeatCounts repeated;
   while (const std::optional<uint64_t> taken = shared.seeds.take(worker)) {
     const uint64_t seed = *taken;
-    shared.is_repeating[worker].store(false);
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error =
         sim::make_run_spec(options.subject, options.scenario, seed, options.assignments, spec);
     sim::RunResult result;
     if (error.empty()) {
-      result = supervisor_of(options.subject).confirmed(spec, run_alone, run_shared, &repeated);
+      result = supervisor_of(options.subject)
+                   .confirmed(spec, run_alone, run_shared, &repeated, send_interim);
     } else {
       result.seed = seed;
       result.set_verdict(sim::RunResult::Verdict::kUndecided,
@@ -86,6 +86,8 @@ struct Worker {
   Supervisor::Watch watch;           // of its current run
   uint64_t reported_seed = kNoSeed;  // the last seed whose result it has sent
   WallClock::time_point busy_since = WallClock::now();
+  bool expects_interim = false;
+  std::optional<sim::RunResult> interim = {};  // the violation that it is confirming
 };
 
 class Workers {
@@ -108,7 +110,8 @@ class Workers {
       if (!start_worker(number)) return false;
     }
     collect();
-    if (hooks_.is_out_of_time()) report_unfinished_seeds();
+    for (Worker& worker : workers_) report_interim(worker);
+    if (hooks_.is_out_of_time()) report_stuck_seeds();
 #ifdef TALLY_COVERAGE
     shared_->seeds.close();
     for (const Worker& worker : workers_) {
@@ -150,26 +153,28 @@ class Workers {
     }
   }
 
+  // Lets the violation stand that `worker` has no time to confirm.
+  void report_interim(Worker& worker) {
+    if (!worker.interim) return;
+    worker.reported_seed = worker.interim->seed;
+    hooks_.on_cut_result(*std::exchange(worker.interim, std::nullopt));
+  }
+
   // A seed that was just unlucky to begin last says nothing, and is left out.
-  void report_unfinished_seeds() {
+  void report_stuck_seeds() {
     for (unsigned number = 0; number < workers_.size(); ++number) {
       const Worker& worker = workers_[number];
       const WallClock::duration busy = WallClock::now() - worker.busy_since;
       sim::RunResult result;
       result.seed = shared_->running[number].load();
       if (!worker.child || result.seed == kNoSeed || result.seed == worker.reported_seed) continue;
-      std::string why;
-      if (shared_->is_repeating[number].load()) {
-        why = "the run has ended with a violation, and --for has cut its repetition short";
-      } else if (slowest_ &&
-                 busy >= std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_)) {
-        why = fmt::format(
-            "the run seems stuck: --for has ended it after {} s, and the slowest other "
-            "one has taken {} ms",
-            busy / std::chrono::seconds(1), *slowest_ / std::chrono::milliseconds(1));
-      }
-      if (why.empty()) continue;
-      result.set_verdict(sim::RunResult::Verdict::kUndecided, std::move(why));
+      if (!slowest_ || busy < std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_))
+        continue;
+      result.set_verdict(
+          sim::RunResult::Verdict::kUndecided,
+          fmt::format("the run seems stuck: --for has ended it after {} s, and the slowest other "
+                      "one has taken {} ms",
+                      busy / std::chrono::seconds(1), *slowest_ / std::chrono::milliseconds(1)));
       hooks_.on_result(result);
     }
   }
@@ -177,7 +182,11 @@ class Workers {
   void attend_to(unsigned number) {
     Worker& worker = workers_[number];
     while (const std::optional<std::string> bytes = worker.child->take_message()) {
+      const bool is_interim = std::exchange(worker.expects_interim, bytes->empty());
+      if (bytes->empty()) continue;
       const sim::RunResult result = unpack_result(*bytes);
+      worker.interim = is_interim ? std::optional(result) : std::nullopt;
+      if (is_interim) continue;
       worker.reported_seed = result.seed;
       const WallClock::time_point began = std::exchange(worker.busy_since, WallClock::now());
       slowest_ = std::max(slowest_, std::optional(worker.busy_since - began));
@@ -189,6 +198,9 @@ class Workers {
     if (!worker.child->is_closed() && !(result = worker.watch())) return;
     const int status = result ? worker.child->kill() : worker.child->join();
     worker.child.reset();
+    // The signal that ends the sweep may have ended the worker too.
+    if (hooks_.should_stop()) report_interim(worker);
+    worker.interim.reset();
     // Exit code 0 does not prove that the worker finished its work. The code under test may have
     // called exit(0). So also check that no seed was still running.
     const uint64_t seed = shared_->running[number].load();

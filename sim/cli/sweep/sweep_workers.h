@@ -11,6 +11,8 @@ namespace tally::tools {
 
 struct WorkerHooks {
   std::function<void(const sim::RunResult&)> on_result;
+  // Replaces `on_result` for a violation whose further runs the end of the sweep has cut short.
+  std::function<void(const sim::RunResult&)> on_cut_result;
   std::function<bool()> should_stop;
   std::function<bool()> is_out_of_time;  // then seeds that seem stuck are reported as undecided
   std::function<void()> on_tick;         // at least five times a second
