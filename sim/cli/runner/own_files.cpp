@@ -121,7 +121,8 @@ std::string_view words_for(FileKind kind) {
 bool may_take_name(const std::string& path, FileKind kind) {
   std::error_code ignored;  // writing the file finds the same error
   const std::filesystem::file_status status = std::filesystem::symlink_status(path, ignored);
-  if (!exists(status) || (is_regular_file(status) && is_empty_or_of_kind(path, kind))) return true;
+  if (!exists(status) || is_directory(status)) return true;  // no write can replace a directory
+  if (is_regular_file(status) && is_empty_or_of_kind(path, kind)) return true;
   usage_error(fmt::format(
       "--out would replace {}, which is {}; move it away, or give --out another directory", path,
       is_symlink(status) ? "a symbolic link" : fmt::format("not {}", words_for(kind))));

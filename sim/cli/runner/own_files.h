@@ -22,7 +22,7 @@ enum class FileKind : uint8_t {
 
 // The following functions print the reason to stderr if they return false.
 
-// For a name that Tally has chosen in a folder of the user. Returns true if nothing has this name,
+// For a name that Tally has chosen in a folder of the user. Returns true if no file has this name,
 // or only a file of this kind. A symbolic link is never Tally's.
 bool may_take_name(const std::string& path, FileKind kind);
 // Writes the file if may_take_name() allows it.
