@@ -6,17 +6,20 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <optional>
 
 #include "core/text.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/output/wording.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/runner/shared_runs.h"
 #include "sim/cli/runner/supervisor.h"
 #include "sim/cli/sweep/coverage.h"
@@ -56,7 +59,12 @@ class Sweep {
   int run() {
     record_.parts.push_back({flags_, options_.first_seed, options_.last_seed, ""});
     for (const std::string& text : options_.subject.known_failures) record_.known[text];
-    trial_ = supervisor_of(options_.subject).before_sweep(options_);
+    struct sigaction action {};
+    action.sa_handler = on_interrupt;
+    sigaction(SIGINT, &action, nullptr);
+    sigaction(SIGTERM, &action, nullptr);
+    trial_ =
+        supervisor_of(options_.subject).before_sweep(options_, [] { return interrupted != 0; });
     if (trial_.exit_code != kExitOk) {
       fmt::print(stderr, "{}", trial_.shown_failure);
       if (trial_.stops_sweep) return fail_with_trial();
@@ -64,11 +72,8 @@ class Sweep {
     options_.subject.calm_test = trial_.calm_test;
     if (trial_.calm_test) record_.fail_without_faults = trial_.calm_test->failed;
     say(opening_text());
-    struct sigaction action {};
-    action.sa_handler = on_interrupt;
-    sigaction(SIGINT, &action, nullptr);
-    sigaction(SIGTERM, &action, nullptr);
     const WorkerHooks hooks{[&](const RunResult& result) { add_result(result); },
+                            [&](const RunResult& result) { add_cut_result(result); },
                             [&] { return should_stop(); }, [&] { return is_out_of_time(); },
                             [&] { progress_.show([&] { return progress_text(); }); }};
     if (!run_workers(options_, trial_.sharing_problem, hooks)) return kExitEnvironment;
@@ -99,7 +104,7 @@ class Sweep {
     write_sweep_page(options_, {}, {trial_.exit_code, {trial_.failure}});
     write_junit({trial_.exit_code, {trial_.failure}});
     say(verdict_line(trial_.exit_code, "the run without faults has not passed"));
-    return trial_.exit_code;
+    return interrupted == SIGTERM ? 128 + SIGTERM : trial_.exit_code;
   }
 
   void say(const std::string& text) const {
@@ -158,6 +163,11 @@ class Sweep {
     if (!result.is_ok() && !result.is_known()) add_failure(result);
   }
 
+  void add_cut_result(const RunResult& result) {
+    add_result(result);
+    for (sim::FailedRun& run : record_.failures) run.is_cut_short |= run.seed == result.seed;
+  }
+
   void add_failure(const RunResult& result) {
     sim::FailedRun run;
     run.seed = result.seed;
@@ -190,8 +200,8 @@ class Sweep {
       say(announcement_of(record_.failures.emplace_back(run), other, spec));
     }
     if (options_.out_directory.empty() || !has_spec) return;
-    write_text_file(
-        capsule_path(options_, run.seed),
+    write_own_file(
+        capsule_path(options_, run.seed), FileKind::kCapsule,
         sim::capsule_text(sim::make_capsule(spec, result, commit_id(), options_.scenario)));
   }
 
@@ -331,7 +341,7 @@ class Sweep {
     const bool is_cancelled =
         record_.is_interrupted && interrupted == SIGTERM && !options_.shard.empty();
     if (options_.out_directory.empty() || is_cancelled) return;
-    write_text_file(results_path(options_), json_lines_);
+    write_own_file(results_path(options_), FileKind::kResults, json_lines_);
   }
 
   bool write_junit(const SweepVerdict& verdict) const {
@@ -356,6 +366,34 @@ class Sweep {
   std::string json_lines_;        // see output_json()
 };
 
+// Returns what the sweep may write under this name for one of its seeds, or nullopt.
+std::optional<FileKind> kind_of_seed_file(const SweepOptions& options, const std::string& name) {
+  const size_t dash = name.find('-');
+  if (dash == name.npos) return std::nullopt;
+  uint64_t seed = 0;
+  const char* end = name.data() + name.size();
+  const auto [rest, error] = std::from_chars(name.data() + dash + 1, end, seed);
+  if (error != std::errc() || seed < options.first_seed || seed > options.last_seed)
+    return std::nullopt;
+  if (capsule_path(options, seed).ends_with("/" + name)) return FileKind::kCapsule;
+  int ordinal = 1;
+  if (*rest == '-') std::from_chars(rest + 1, end, ordinal);
+  if (options.shrink_ns > 0 && name == story_name(seed, ordinal)) return FileKind::kStory;
+  return std::nullopt;
+}
+
+// Nobody knows yet which seeds will fail, so this asks for the names of all.
+bool may_take_all_names(const SweepOptions& options) {
+  bool is_allowed = may_take_name(page_path(options.out_directory), FileKind::kPage);
+  is_allowed &= may_take_name(results_path(options), FileKind::kResults);
+  std::error_code ignored;  // sweep() makes the directory, or reports the error
+  for (const auto& entry : std::filesystem::directory_iterator(options.out_directory, ignored)) {
+    if (const std::optional<FileKind> kind = kind_of_seed_file(options, entry.path().filename()))
+      is_allowed &= may_take_name(entry.path(), *kind);
+  }
+  return is_allowed;
+}
+
 }  // namespace
 
 std::string capsule_path(const SweepOptions& options, uint64_t seed) {
@@ -368,6 +406,17 @@ std::string results_path(const SweepOptions& options) {
   std::string part = options.shard.empty() ? "" : "-" + options.shard;
   std::replace(part.begin(), part.end(), '/', '-');
   return fmt::format("{}/sweep{}.json", options.out_directory, part);
+}
+
+int prepare_sweep_files(const SweepOptions& options) {
+  const std::string& directory = options.out_directory;
+  if (!directory.empty() && !may_take_all_names(options)) return kExitUsage;
+  if (const int code = prepare_junit_file(options.junit_file, directory); code != kExitOk)
+    return code;
+  if (directory.empty()) return kExitOk;
+  // If this sweep ends without results, `merge` must not take older ones for them.
+  unlink(results_path(options).c_str());
+  return remove_page(directory) ? kExitOk : kExitUsage;
 }
 
 int sweep(const SweepOptions& options) {
