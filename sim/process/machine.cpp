@@ -367,8 +367,7 @@ std::vector<std::string> Machine::refusals_quoted_in(std::string_view text) cons
     // Other errors, such as EINVAL, have many causes. Go begins each text with a small letter.
     const bool means_lack = error == ENOSYS || error == ENOTSUP || error == EAFNOSUPPORT ||
                             error == EPROTONOSUPPORT || error == ENOPROTOOPT;
-    // But a test may well try the very call that was refused.
-    if ((means_lack || kernel_->options.runs_test) &&
+    if ((means_lack || kernel_->policies().reports_all_lacks) &&
         text.find(std::strerror(error) + 1) != text.npos)
       quoted.push_back(what);
   }

@@ -89,7 +89,7 @@ std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wan
     return one.binary->name().starts_with("python") || one.binary->name().starts_with("libpython");
   };
   const std::vector<Module> modules = modules_of(kernel, *thread.task);
-  if (kernel.options.runs_test && std::ranges::any_of(modules, is_python))
+  if (kernel.policies().asks_python_for_stacks && std::ranges::any_of(modules, is_python))
     return python_stacks(kernel, thread.tid, wants_all);
   if (std::ranges::none_of(modules, prints_stacks)) return {};
   const auto quit = [&] {

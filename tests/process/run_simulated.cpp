@@ -126,7 +126,8 @@ int run_simulated(std::vector<std::string> words) {
   options.observer = &losses;
   ProgramStart start{words};
   if (numbers["test"] != 0) {
-    options.runs_test = options.copies_real_files = true;
+    options.policies = kTestPolicies;
+    options.copies_real_files = true;
     options.hides = [](const std::string& path) { return path.ends_with(".hidden"); };
     options.volumes = {{"/tally/disk", nullptr}};
     start.directory = std::filesystem::current_path();

@@ -22,6 +22,7 @@ struct KernelBase {
   virtual ~KernelBase() = default;
   KernelBase(const KernelBase&) = delete;
 
+  const MachinePolicies& policies() const { return options.policies; }
   int64_t now_ns() const { return clock->monotonic_ns; }
   int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
   uint32_t own_ip() const { return options.addresses.ip_of(options.number); }

@@ -12,6 +12,7 @@
 
 #include "sim/process/base/addresses.h"
 #include "sim/process/base/container.h"
+#include "sim/process/base/policies.h"
 #include "sim/process/image/image.h"
 #include "sim/world/steps/step.h"
 #include "sim/world/story_place.h"
@@ -131,9 +132,7 @@ struct MachineOptions {
   // Absolute paths and their contents. Those below /data are on every new disk, and writable.
   std::map<std::string, std::string> files{};
 
-  // The program is a test. It may measure time, so timers are exact, and its work is no polling.
-  // It ends with its first process, whatever the exit code is.
-  bool runs_test = false;
+  MachinePolicies policies = kServerPolicies;
   // Programs see the files of the real computer as its user does, and can change copies of them.
   // The temporary folders still begin empty, except for `mounts`.
   bool copies_real_files = false;

@@ -91,8 +91,7 @@ int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
   facts.f_bfree = facts.f_bavail = inode ? call.kernel.volume.free_bytes(*inode) / kPageBytes : 0;
   // A policy: servers may stop on purpose when less than a tenth is free.
   if (inode && facts.f_bfree < facts.f_blocks / 10) call.kernel.note_disk_trouble();
-  // No real file system that holds a test is empty.
-  if (call.kernel.options.runs_test) facts.f_blocks += facts.f_blocks / 4;
+  if (call.kernel.policies().has_workstation_defaults) facts.f_blocks += facts.f_blocks / 4;
   facts.f_files = facts.f_ffree = 1 << 20;
   facts.f_namelen = 255;
   facts.f_flags = 0x20;  // "the flags are valid"

@@ -31,7 +31,7 @@ int64_t sys_sysinfo(const Call& call, Address out) {
 // `ls` and copies of files only look for extended attributes, which must not excuse a failed test.
 template <int kIfNone, int kFlags>
 int read_path_attributes(const Call& call, Text path) {
-  if (!call.kernel.options.runs_test) return refuse_call<ENOTSUP>(call);
+  if (!call.kernel.policies().has_workstation_defaults) return refuse_call<ENOTSUP>(call);
   return call.find(AT_FDCWD, path, kFlags).inode ? kIfNone : -ENOENT;
 }
 
@@ -40,8 +40,9 @@ void add_attribute_readers(CallTable& table, const std::string& name) {
   table.add(name, read_path_attributes<kIfNone, 0>);
   table.add("l" + name, read_path_attributes<kIfNone, AT_SYMLINK_NOFOLLOW>);
   table.add("f" + name, [](const Call& call, int number) {
-    return call.file(number) && call.kernel.options.runs_test ? kIfNone
-                                                              : refuse_call<ENOTSUP>(call);
+    return call.file(number) && call.kernel.policies().has_workstation_defaults
+               ? kIfNone
+               : refuse_call<ENOTSUP>(call);
   });
 }
 

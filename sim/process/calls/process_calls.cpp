@@ -186,8 +186,8 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
         resource == RLIMIT_AS || resource == RLIMIT_DATA || resource == RLIMIT_CPU;
     if (is_unwatched && given.rlim_cur != RLIM_INFINITY) {
       const std::string what = "limits for the memory or the time of a process";
-      // Python reports EPERM in other words, so a test's failure would not lead to a refusal.
-      if (call.kernel.options.runs_test) call.kernel.lack(what, EPERM);
+      // Python reports EPERM in other words, so its failure would not lead to a refusal.
+      if (call.kernel.policies().reports_all_lacks) call.kernel.lack(what, EPERM);
       return call.kernel.refuse(what, EPERM);
     }
     process.limits[resource] = given;

@@ -30,7 +30,7 @@ struct FileLayer : KernelBase {
   virtual uint64_t file_size_max(uint64_t needed) = 0;
   // The current process learns that the disk is full or failing.
   virtual void note_disk_trouble() = 0;
-  // A test that changes names or wakes threads does not poll, although it moves no bytes.
+  // A program that changes names or wakes threads does not poll, although it moves no bytes.
   virtual void note_work() = 0;
 
   // Call these before the current call has any effect: they may throw StepStop, and the call is

@@ -36,10 +36,9 @@ std::string Inode::path() const {
   return whole;
 }
 
-// Servers read such files for statistics and crash reports, where a lack would hide their crash.
 void check_missing_name(FileLayer& kernel, const Inode& directory, const std::string& name) {
   const std::string_view lacked = directory.lacked_names;
-  if (!kernel.options.runs_test || lacked.empty()) return;
+  if (!kernel.policies().reports_all_lacks || lacked.empty()) return;
   if (lacked != "*" && lacked.find(" " + name + " ") == lacked.npos) return;
   const bool is_of_process = directory.name.find_first_not_of("0123456789") == std::string::npos;
   kernel.lack(fmt::format("the file {}/{}", is_of_process ? "/proc/PID" : directory.path(), name),

@@ -130,7 +130,7 @@ inline constexpr const char* kMemoryDirectories[] = {"/tmp", "/var/tmp", "/run",
 // Returns "" if there is no such file.
 std::string resolved_real_path(const std::string& path);
 
-// Call this if `directory` has no such name. Throws if a test would find it on Linux.
+// Call this if `directory` has no such name. May throw a lack if Linux has it.
 void check_missing_name(FileLayer& kernel, const Inode& directory, const std::string& name);
 
 // Calls `use(offset, bytes)` for each page that is no hole.

@@ -217,7 +217,7 @@ struct Kernel final : SocketLayer {
   }
 
   void note_work() override {
-    if (options.runs_test) idle_call_count = 0;
+    if (policies().has_exact_time) idle_call_count = 0;
   }
 
   bool has_caller() const override { return current != nullptr; }

@@ -99,8 +99,8 @@ void Kernel::end_thread(Thread& thread) {
 void Kernel::end_process(Process& process, int status, int own_signal) {
   CHECK(!process.exit_status);
   const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
-  const bool ends_all =
-      process.pid == first_pid && (status != 0 || options.runs_test || options.container);
+  const bool ends_all = process.pid == first_pid &&
+                        (status != 0 || policies().ends_with_first_process || options.container);
   if (options.on_death) {
     const Thread* last = last_thread_of(process);
     const auto stays = [&](const auto& one) {

@@ -19,7 +19,7 @@ constexpr int64_t kFirstParkingNs = 125'000;
 // A call takes a microsecond. But then a program that polls would need a million calls for each
 // second. So calls slow down to a millisecond on a machine that never rests. The numbers are
 // policies: it polls if it only repeats calls that move no bytes, or makes very many of any kind.
-int64_t server_polling_ns(Kernel& kernel) {
+int64_t coarse_polling_ns(Kernel& kernel) {
   // A loop that reads the clock makes a call only after its last reading.
   const int64_t count = kernel.clock->readings_left < 0 ? kClockReadingsPerTurn : 1;
   kernel.busy_call_count += count;
@@ -28,9 +28,9 @@ int64_t server_polling_ns(Kernel& kernel) {
   return std::clamp<int64_t>(excess, 0, 20'000) * 50;
 }
 
-// A test may do much work within a timeout. So only calls that find nothing slow down, and each by
-// just a nanosecond more: polling for a second takes 65,000 calls, and for a minute 370,000.
-int64_t test_polling_ns(int64_t fruitless_count) {
+// With exact time, only calls that find nothing slow down, and each by just a nanosecond more:
+// polling for a second takes 65,000 calls, and for a minute 370,000.
+int64_t exact_polling_ns(int64_t fruitless_count) {
   return std::clamp<int64_t>(fruitless_count - 20'000, 0, 1'000'000);
 }
 
@@ -57,9 +57,9 @@ bool is_polling(uint64_t call_number, int64_t result) {
 }
 
 void charge_call(Kernel& kernel, Thread& thread) {
-  const int64_t polling_ns = !kernel.options.runs_test ? server_polling_ns(kernel)
-                             : thread.has_polled       ? test_polling_ns(++kernel.idle_call_count)
-                                                       : 0;
+  const int64_t polling_ns = !kernel.policies().has_exact_time ? coarse_polling_ns(kernel)
+                             : thread.has_polled ? exact_polling_ns(++kernel.idle_call_count)
+                                                 : 0;
   const int64_t cost_ns = 1000 + polling_ns;
   kernel.clock->monotonic_ns += cost_ns;
   thread.process->cpu_ns += cost_ns;
@@ -149,8 +149,8 @@ int64_t find_ready_threads(Kernel& kernel, std::vector<Thread*>& ready) {
 // Each seed has its own rate of switches, from every call to every 16th.
 Thread& choose_thread(Kernel& kernel, const std::vector<Thread*>& ready) {
   if (ready.size() == 1) return *ready[0];
-  // A runner looks at each file in its folder, and one more file should not reorder all threads.
-  const uint64_t key = kernel.options.runs_test ? ++kernel.choice_count : kernel.call_count + 1;
+  const uint64_t key =
+      kernel.policies().has_steady_thread_order ? ++kernel.choice_count : kernel.call_count + 1;
   const uint64_t bits = kernel.draw(Stream::kThreadOrder, key);
   const uint64_t calls_per_switch = uint64_t{1} << kernel.draw(Stream::kThreadOrder, 0) % 5;
   const auto last = std::ranges::find(ready, kernel.last_tid, &Thread::tid);
@@ -161,7 +161,7 @@ Thread& choose_thread(Kernel& kernel, const std::vector<Thread*>& ready) {
 // Most seeds wake an idle machine only at ticks, like a kernel without high-resolution timers. Then
 // more timers expire together, and runtimes that nap for microseconds make far fewer calls.
 int64_t at_next_tick(const Kernel& kernel, int64_t ns) {
-  if (kernel.options.runs_test) return ns;
+  if (kernel.policies().has_exact_time) return ns;
   constexpr int64_t kTicksNs[] = {1, 1'000'000, 4'000'000, 4'000'000};
   const int64_t tick_ns =
       kTicksNs[scale(kernel.draw(Stream::kThreadOrder, 0), std::size(kTicksNs))];
@@ -243,7 +243,7 @@ void Kernel::stall(Thread& thread) const {
 // A thread that keeps yielding waits for something, so it pauses for longer each time.
 int64_t next_yield_ns(const Kernel& kernel, Thread& thread) {
   thread.fruitless_count = std::min(thread.fruitless_count + 1, 10);
-  if (kernel.options.runs_test) return 2000 + test_polling_ns(++thread.yield_count);
+  if (kernel.policies().has_exact_time) return 2000 + exact_polling_ns(++thread.yield_count);
   return int64_t{1000} << thread.fruitless_count;
 }
 

@@ -97,7 +97,7 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       {"/etc/resolv.conf", "nameserver 127.0.0.1\n"},
       // Without `dns`, Go ignores even the name servers that a test has made itself.
       {"/etc/nsswitch.conf", fmt::format("passwd: files\ngroup: files\nhosts: files{}\n",
-                                         options.runs_test ? " dns" : "")},
+                                         options.policies.has_workstation_defaults ? " dns" : "")},
       {"/etc/passwd", passwd_text("/data")},
       {"/etc/group", "root:x:0:\nuser:x:1000:\n"},
       {"/etc/machine-id", fmt::format("{:032x}\n", options.number + 1)},

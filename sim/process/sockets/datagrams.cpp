@@ -172,7 +172,7 @@ void Socket::send_udp(Parcel datagram, SocketName to) {
     if (receiver->has_room_for(datagram))
       kernel_.sockets->loopback.send(receiver->incoming_, std::move(datagram));
   } else if (Socket* sender = find_receiver(from, to)) {
-    if (kernel_.options.runs_test && deny_host_name(to, datagram.bytes))
+    if (kernel_.policies().has_workstation_defaults && deny_host_name(to, datagram.bytes))
       return sender->take_datagram({std::move(datagram.bytes), {}, to, from.ip, 0, 64, 0});
     sender->take_back({std::move(datagram.bytes), {}, to, from.ip}, ECONNREFUSED);
   }

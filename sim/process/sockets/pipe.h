@@ -30,7 +30,7 @@ struct Queue {
   Parcel take_parcel(bool peeks);
 
   size_t capacity = 65536;
-  // For a test, the parts of `capacity` that SO_SNDBUF and SO_RCVBUF have set, or 0.
+  // With has_workstation_defaults: what SO_SNDBUF and SO_RCVBUF have set of `capacity`, or 0.
   size_t send_buffer_bytes = 0;
   size_t receive_buffer_bytes = 0;
   std::deque<Parcel> parcels{};

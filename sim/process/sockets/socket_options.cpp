@@ -115,7 +115,7 @@ std::string text_of(const auto& value) { return std::string(bytes_of(value)); }
 
 // Tests write a megabyte before they read, or make buffers small in order to fill them. So they get
 // about what Linux holds, which lets one segment of TCP exceed any buffer.
-size_t capacity_for_test(const Queue& queue, int family) {
+size_t workstation_capacity(const Queue& queue, int family) {
   const size_t sending = queue.send_buffer_bytes;
   const size_t receiving = queue.receive_buffer_bytes;
   if (family == AF_UNIX) return sending != 0 ? sending : kSocketBufferBytes;
@@ -166,11 +166,11 @@ void Socket::apply_options() {
   const size_t ends = family == AF_INET && has_connections() ? 2 : 1;
   incoming_->capacity = std::max(incoming_->capacity, ends * asked(SO_RCVBUF));
   if (outgoing_) outgoing_->capacity = std::max(outgoing_->capacity, ends * asked(SO_SNDBUF));
-  if (kernel_.options.runs_test && outgoing_ && kind == SOCK_STREAM) {
+  if (kernel_.policies().has_workstation_defaults && outgoing_ && kind == SOCK_STREAM) {
     incoming_->receive_buffer_bytes = asked(SO_RCVBUF);
     outgoing_->send_buffer_bytes = asked(SO_SNDBUF);
     for (Queue* queue : {incoming_.get(), outgoing_.get()})
-      queue->capacity = capacity_for_test(*queue, family);
+      queue->capacity = workstation_capacity(*queue, family);
   }
   tell_watchers();
   if (!has_wire()) return;

@@ -72,7 +72,7 @@ MachineOptions Program::options(SimDisk* disk) {
     if (setup_listener_) setup_listener_();
   };
   chosen.on_text = [this](const TextUse& use) { on_text(use); };
-  chosen.runs_test = programs_.setup.test == number_;
+  chosen.policies = programs_.setup.test == number_ ? kTestPolicies : kServerPolicies;
   if (number_ < programs_.node_count()) {
     chosen.on_step = [this](const NodeStep& step) { return step_listener_(step); };
   }
