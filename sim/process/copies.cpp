@@ -35,7 +35,7 @@ std::vector<Space> find_spaces() {
   std::vector<Space> spaces;
   for (Kernel* kernel : all_kernels()) {
     std::map<uint64_t, size_t> positions;
-    for (const auto& thread : kernel->threads) {
+    for (const auto& thread : kernel->threads()) {
       if (!thread->task) continue;
       const auto [found, is_new] = positions.try_emplace(thread->process->memory_id, spaces.size());
       if (is_new) {
@@ -98,7 +98,7 @@ void take_over(const Space& space) {
   Tracee& first = *space.tasks[0];
   first.take_over(space.parked);
   for (const Mapping& mapping : space.mappings) {
-    if (const MappedFile* file = space.kernel->file_of(mapping))
+    if (const MappedFile* file = space.kernel->mapped_files.find(mapping))
       map_again(first, mapping, *file->data);
   }
   set_fork_advice(space, true);
@@ -106,7 +106,7 @@ void take_over(const Space& space) {
     if (i > 0) space.tasks[i]->take_over_beside(first);
     space.tasks[i]->set_vector_state(space.vector_states[i]);
   }
-  space.kernel->inherited_bytes += space.resident_bytes;
+  space.kernel->memory_limit.inherit(space.resident_bytes);
 }
 
 void take_over(const std::vector<Space>& spaces) {
@@ -114,11 +114,7 @@ void take_over(const std::vector<Space>& spaces) {
   for (const Space& space : spaces) take_over(space);
   for (Kernel* kernel : all_kernels()) {
     kernel->map_clock();
-    // A file that is still borrowed is mapped nowhere, and its number can stay.
-    for (auto& [number, file] : std::exchange(kernel->mapped_files, {})) {
-      const uint64_t new_number = file.data->inode_number();
-      kernel->mapped_files[new_number] = std::move(file);
-    }
+    kernel->mapped_files.renumber();
   }
 }
 

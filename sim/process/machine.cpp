@@ -79,10 +79,10 @@ std::string find_in_path(Kernel& kernel, const InodePtr& directory, const Progra
 void start_program(Kernel& kernel, int command, const ProgramStart& start) {
   kernel.interpreter.clear();
   kernel.files.enter_shared();
-  if (kernel.processes.empty()) {
+  if (kernel.processes().empty()) {
     kernel.volume.forget_syncs();
     kernel.mapped_files.clear();
-    kernel.inherited_bytes = 0;
+    kernel.memory_limit.forget_inherited();
     if (start.image) kernel.files.begin_container(start.image, start.directory);
   }
   if (kernel.files.copies_real_files() && command == 0) {
@@ -96,13 +96,13 @@ void start_program(Kernel& kernel, int command, const ProgramStart& start) {
     const Account& account = start.account ? *start.account : start.image->account;
     process->user = {Ids(account.ids.user), Ids(account.ids.group), account.groups};
   }
-  (command == 0 ? kernel.first_pid : kernel.commands.at(command).first_pid) = process->pid;
+  (command == 0 ? kernel.program.first_pid : kernel.commands.at(command).first_pid) = process->pid;
   // It leads no group, so that it may call setsid().
   process->group = process->session = command == 0 ? 99 : 98;
   process->directory = kernel.files.existing(kernel.files.root(), start.directory);
   const auto input =
       std::make_shared<Queue>(Queue{.writer_count = command == 0 ? 1 : 0, .had_writer = true});
-  if (command == 0) kernel.input = input;
+  if (command == 0) kernel.program.input = input;
   process->add(std::make_shared<PipeEnd>(input, O_RDONLY), false);
   for (const int number : {1, 2})
     process->add(std::make_shared<LineOutput>(kernel, command, number), false);
@@ -168,12 +168,12 @@ Machine::Machine(MachineOptions options)
   try {
     kernel_->files.format_disk();
   } catch (const os::Errno& error) {
-    kernel_->breakdown =
+    kernel_->breakdown.text =
         fmt::format("the given files{} cannot be made: {}",
                     kernel_->options.image ? ", WORKDIR or the system's folders" : "",
                     std::strerror(error.value));
   } catch (const os::Breakdown& failure) {
-    kernel_->breakdown = failure.text;
+    kernel_->breakdown.text = failure.text;
   }
 }
 
@@ -181,20 +181,20 @@ Machine::~Machine() = default;
 
 std::string Machine::start(const ProgramStart& start) {
   CHECK(!is_running() && !start.arguments.empty());
-  kernel_->exit.reset();
-  kernel_->stop_signal = 0;
-  kernel_->forget_recent_refusals();
+  kernel_->program.exit.reset();
+  kernel_->program.stop_signal = 0;
+  kernel_->refusals.forget_recent();
   kernel_->delays.forget_holds();
   try {
-    if (kernel_->breakdown.empty()) os::start_program(*kernel_, 0, start);
+    if (kernel_->breakdown.text.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {
     kill();
     return os::start_error(*kernel_, start, error);
   } catch (const os::Breakdown& failure) {
-    kernel_->breakdown = failure.text;
+    kernel_->breakdown.text = failure.text;
     kill();
   }
-  return kernel_->breakdown;
+  return kernel_->breakdown.text;
 }
 
 int Machine::start_command(const ProgramStart& start, CommandReader on_line) {
@@ -202,13 +202,13 @@ int Machine::start_command(const ProgramStart& start, CommandReader on_line) {
   const int number = ++kernel_->command_count;
   os::Command& command = kernel_->commands[number] = {std::move(on_line)};
   try {
-    if (kernel_->breakdown.empty()) os::start_program(*kernel_, number, start);
+    if (kernel_->breakdown.text.empty()) os::start_program(*kernel_, number, start);
   } catch (const os::Errno& error) {
     command.on_line(os::start_error(*kernel_, start, error), {});
     command.exit = ProgramExit{.code = 127};
     kernel_->end_all(number);
   } catch (const os::Breakdown& failure) {
-    kernel_->breakdown = failure.text;
+    kernel_->breakdown.text = failure.text;
     kill();
   }
   return number;
@@ -223,7 +223,7 @@ void Machine::end_command(int number) {
   kernel_->commands.erase(number);
 }
 
-uint64_t Machine::disk_trouble_count() const { return kernel_->disk_trouble_count; }
+uint64_t Machine::disk_trouble_count() const { return kernel_->refusals.disk_trouble_count(); }
 bool Machine::has_synced_in_root() const { return kernel_->files.has_synced_in_root(); }
 void Machine::sync() { kernel_->volume.sync_at_once(); }
 void Machine::set_harsh_disk(bool is_harsh) { kernel_->volume.set_harsh(is_harsh); }
@@ -237,30 +237,30 @@ std::string Machine::damage(const FileDamage& damage) { return os::damage_file(*
 
 Time Machine::run(Time now, int64_t plan_ms) {
   // Within a slice, the machine's clock runs ahead of the world's.
-  const int64_t now_ns = now.time_since_epoch().count() + kernel_->origin_ns;
+  const int64_t now_ns = now.time_since_epoch().count() + kernel_->origin_ns();
   kernel_->clock->monotonic_ns = std::max(kernel_->now_ns(), now_ns);
   try {
     kernel_->delays.set_time(plan_ms);
     kernel_->files.enter_shared();
-    const int64_t next_ns = kernel_->run(now_ns + os::kSliceNs);
+    const int64_t next_ns = kernel_->scheduler.run(now_ns + os::kSliceNs);
     // No run lasts a year, and the world's arithmetic has limits.
     if (next_ns - now_ns > int64_t{365} * 86'400 * os::kSecondNs) return kNever;
-    return Time(Duration(next_ns - kernel_->origin_ns));
+    return Time(Duration(next_ns - kernel_->origin_ns()));
   } catch (const os::Breakdown& failure) {
-    kernel_->breakdown = failure.text;
+    kernel_->breakdown.text = failure.text;
     kill();
     return kNever;
   }
 }
 
 void Machine::kill() {
-  kernel_->may_take_step = false;  // a breakdown may have ended a call
+  kernel_->scheduler.forbid_step();  // a breakdown may have ended a call
   kernel_->end_all();
 }
 
 void Machine::send_signal(int signal) {
-  kernel_->stop_signal = signal;
-  for (const auto& [pid, process] : kernel_->processes) {
+  kernel_->program.stop_signal = signal;
+  for (const auto& [pid, process] : kernel_->processes()) {
     if (process->parent != 1 || process->command != 0) continue;
     os::queue_signal(*kernel_, *process, nullptr, os::signal_info(signal, SI_USER, 1));
   }
@@ -268,33 +268,26 @@ void Machine::send_signal(int signal) {
 
 bool Machine::is_running() const { return kernel_->has_program(); }
 bool Machine::has_fixed_port() const { return kernel_->sockets->has_fixed_port(); }
-std::optional<ProgramExit> Machine::exit() const { return kernel_->exit; }
+std::optional<ProgramExit> Machine::exit() const { return kernel_->program.exit; }
 
 void Machine::write_input(std::string_view bytes) {
-  if (kernel_->input && !bytes.empty()) kernel_->input->push({std::string(bytes)});
+  if (kernel_->program.input && !bytes.empty()) kernel_->program.input->push({std::string(bytes)});
 }
 
 void Machine::close_input() {
-  if (!kernel_->input) return;
-  kernel_->input->writer_count = 0;
-  ++kernel_->input->reader_edges;
+  if (!kernel_->program.input) return;
+  kernel_->program.input->writer_count = 0;
+  ++kernel_->program.input->reader_edges;
 }
 
 void Machine::flush_lines() {
-  for (const auto& [pid, process] : kernel_->processes) {
+  for (const auto& [pid, process] : kernel_->processes()) {
     for (const auto& [number, descriptor] : process->descriptors) descriptor.file->flush_line();
   }
 }
 
-void Machine::stall_thread(uint64_t choice) {
-  if (os::Thread* thread = kernel_->thread_at_step()) return kernel_->stall(*thread);
-  kernel_->calls_until_stall = 1 + choice % 32;
-}
-
-void Machine::release_threads() {
-  kernel_->calls_until_stall = 0;
-  for (const auto& thread : kernel_->threads) thread->is_stalled = false;
-}
+void Machine::stall_thread(uint64_t choice) { kernel_->scheduler.stall_thread(choice); }
+void Machine::release_threads() { kernel_->scheduler.release_threads(); }
 
 void Machine::begin_busy(const BusyOrder& order) { kernel_->busy.begin(order); }
 void Machine::end_busy(int64_t id) { kernel_->busy.end(id); }
@@ -320,13 +313,13 @@ Stack Machine::stack_of(int tid, bool asks_runtime) const {
 }
 
 std::vector<Stack> Machine::stacks() const {
-  if (kernel_->stuck_stack) return {*kernel_->stuck_stack};
+  if (kernel_->breakdown.stuck_stack) return {*kernel_->breakdown.stuck_stack};
   std::vector<Stack> all;
   for (const int tid : process_threads()) {
     for (Stack& one : os::runtime_stacks(*kernel_, *kernel_->find_thread(tid), /*wants_all=*/true))
       all.push_back(std::move(one));
   }
-  for (const auto& thread : kernel_->threads) {
+  for (const auto& thread : kernel_->threads()) {
     if (thread->task) all.push_back(os::stack_of(*kernel_, *thread));
   }
   return all;
@@ -334,7 +327,7 @@ std::vector<Stack> Machine::stacks() const {
 
 std::vector<int> Machine::process_threads() const {
   std::vector<int> all;
-  for (const auto& [pid, process] : kernel_->processes) {
+  for (const auto& [pid, process] : kernel_->processes()) {
     if (const os::Thread* thread = kernel_->last_thread_of(*process)) all.push_back(thread->tid);
   }
   return all;
@@ -349,29 +342,19 @@ void Machine::set_seed(uint64_t seed) { kernel_->options.seed = seed; }
 uint64_t Machine::digest() const { return kernel_->digest; }
 uint64_t Machine::call_count() const { return kernel_->call_count; }
 
-bool Machine::is_restless() const {
-  // Finding out that a thread spins takes as long as about so many calls.
-  constexpr uint64_t kCallsPerSpin = 2000;
-  const uint64_t spent = kernel_->polling_call_count + kernel_->spin_count * kCallsPerSpin;
-  return spent > 10'000 && 2 * spent > kernel_->call_count;
-}
+bool Machine::is_restless() const { return kernel_->scheduler.is_restless(); }
 
 const std::map<std::string, uint64_t>& Machine::lacks() const { return kernel_->lacks; }
-const std::map<std::string, uint64_t>& Machine::refusals() const { return kernel_->refusals; }
-bool Machine::does_without(const std::string& what) const { return kernel_->does_without(what); }
-const std::string& Machine::breakdown() const { return kernel_->breakdown; }
+const std::map<std::string, uint64_t>& Machine::refusals() const {
+  return kernel_->refusals.counts();
+}
+bool Machine::does_without(const std::string& what) const {
+  return kernel_->refusals.does_without(what);
+}
+const std::string& Machine::breakdown() const { return kernel_->breakdown.text; }
 
 std::vector<std::string> Machine::refusals_quoted_in(std::string_view text) const {
-  std::vector<std::string> quoted;
-  for (const auto& [what, error] : kernel_->refusal_errors) {
-    // Other errors, such as EINVAL, have many causes. Go begins each text with a small letter.
-    const bool means_lack = error == ENOSYS || error == ENOTSUP || error == EAFNOSUPPORT ||
-                            error == EPROTONOSUPPORT || error == ENOPROTOOPT;
-    if ((means_lack || kernel_->policies().reports_all_lacks) &&
-        text.find(std::strerror(error) + 1) != text.npos)
-      quoted.push_back(what);
-  }
-  return quoted;
+  return kernel_->refusals.quoted_in(text);
 }
 
 std::map<std::string, uint64_t> Machine::inputs() const {

@@ -39,7 +39,7 @@ std::string output_after(Kernel& kernel, const std::function<void()>& send_signa
     for (const int64_t end_ns =
              std::max(kernel.now_ns(), kernel.delays.held_until_ns()) + kSecondNs;
          kernel.now_ns() < end_ns;) {
-      const int64_t next_ns = kernel.run(end_ns);
+      const int64_t next_ns = kernel.scheduler.run(end_ns);
       kernel.clock->monotonic_ns = std::clamp(next_ns, kernel.now_ns() + 1000, kForeverNs);
     }
   } catch (const Breakdown&) {
@@ -55,7 +55,7 @@ std::string text_between(const std::string& text, size_t before, const char* end
 
 std::vector<Stack> python_stacks(Kernel& kernel, int tid, bool wants_all) {
   std::istringstream lines(output_after(kernel, [&] {
-    for (const auto& one : kernel.threads) one->is_stalled = one->tid != tid;
+    for (const auto& one : kernel.threads()) one->is_stalled = one->tid != tid;
     Thread& thread = *kernel.find_thread(tid);
     thread.busy_until_ns = 0;
     queue_signal(kernel, *thread.process, &thread, signal_info(SIGABRT, SI_USER, 1));

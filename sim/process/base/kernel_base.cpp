@@ -4,7 +4,7 @@ namespace tally::sim::os {
 
 std::string KernelBase::random_bytes(size_t count) {
   std::string bytes;
-  while (bytes.size() < count) bytes += bytes_of(draw(Stream::kRandomBytes, ++random_count));
+  while (bytes.size() < count) bytes += bytes_of(draw(Stream::kRandomBytes, ++random_count_));
   bytes.resize(count);
   return bytes;
 }

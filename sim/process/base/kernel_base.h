@@ -36,10 +36,12 @@ struct KernelBase {
   [[noreturn]] void lack(const std::string& what, int error);
 
   MachineOptions options;
-  ClockPage* clock = nullptr;
-  uint64_t call_count = 0;
-  uint64_t random_count = 0;
-  std::map<std::string, uint64_t> lacks;
+  ClockPage* clock = nullptr;             // Kernel maps it, and programs advance it as they read it
+  uint64_t call_count = 0;                // of all turns; only Scheduler counts them
+  std::map<std::string, uint64_t> lacks;  // see Machine::lacks(); only grows
+
+ private:
+  uint64_t random_count_ = 0;
 };
 
 std::string random_uuid(KernelBase& kernel);

@@ -144,7 +144,7 @@ int64_t sys_io_submit(const Call& call, Address id, int64_t count, Address list)
                                begin_request(call, block),
                                std::move(counter),
                                block.aio_lio_opcode == IOCB_CMD_POLL});
-      call.kernel.may_take_step = false;  // the call has had an effect
+      call.kernel.scheduler.forbid_step();  // the call has had an effect
     } catch (const Errno& error) {
       return done > 0 ? done : -error.value;
     }
@@ -194,11 +194,11 @@ int64_t sys_io_cancel(const Call& call, Address id, Address block) {
 }  // namespace
 
 void complete_requests(Kernel& kernel) {
-  for (const auto& [pid, process] : kernel.processes) {
+  for (const auto& [pid, process] : kernel.processes()) {
     if (process->aio_contexts.empty()) continue;
     // A signalfd answers for the current thread.
-    const auto thread = std::ranges::find(kernel.threads, process, &Thread::process);
-    if (thread == kernel.threads.end()) continue;
+    const auto thread = std::ranges::find(kernel.threads(), process, &Thread::process);
+    if (thread == kernel.threads().end()) continue;
     kernel.current = thread->get();
     for (const auto& entry : process->aio_contexts) {
       AioContext& context = *entry.second;
@@ -207,7 +207,7 @@ void complete_requests(Kernel& kernel) {
         if (request.event.res == kWaits) return false;
         context.done.push_back(request.event);
         if (request.counter) request.counter->write(bytes_of(uint64_t{1}));
-        ++kernel.moved_count;
+        kernel.scheduler.note_movement();
         return true;
       });
     }

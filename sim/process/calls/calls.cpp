@@ -120,9 +120,7 @@ void Call::show(std::string_view bytes) const {
 int64_t Call::wait(Wait how) const {
   const int64_t result = how.attempt ? how.attempt() : kWaits;
   if (result != kWaits) return result;
-  thread.wait = std::move(how);
-  std::erase(kernel.waiters, &thread);
-  kernel.waiters.push_back(&thread);
+  kernel.scheduler.begin_wait(thread, std::move(how));
   return result;
 }
 
@@ -224,13 +222,13 @@ std::string Buffers::gather(const Call& call) const {
   call.process.writes.bytes += bytes.size();
   if (!is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
   call.show(bytes);
-  call.kernel.idle_call_count = 0;
+  call.kernel.scheduler.note_progress();
   return bytes;
 }
 
 int64_t Buffers::scatter(const Call& call, std::string_view bytes) const {
   call.show(bytes);
-  call.kernel.idle_call_count = 0;
+  call.kernel.scheduler.note_progress();
   size_t done = 0;
   for (const Part& part : parts_) {
     const std::string_view piece = bytes.substr(done, part.count);

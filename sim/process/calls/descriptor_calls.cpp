@@ -82,7 +82,7 @@ void unlock_range(Inode& file, const FileLock& range) {
 // Returns true if `holder` waits for a lock of `process`, perhaps by way of others.
 bool waits_for(const Kernel& kernel, const void* holder, const Process& process, int steps_left) {
   if (holder == nullptr || holder == &process) return holder != nullptr;
-  return steps_left > 0 && std::ranges::any_of(kernel.threads, [&](const auto& thread) {
+  return steps_left > 0 && std::ranges::any_of(kernel.threads(), [&](const auto& thread) {
            return thread->process.get() == holder && thread->lock_holder &&
                   waits_for(kernel, thread->lock_holder(), process, steps_left - 1);
          });
@@ -99,9 +99,10 @@ int64_t take_lock(const Call& call, const FilePtr& file, const FileLock& lock, b
     require(!waits_for(call.kernel, holder(), call.process, kDeadlockStepsMax), EDEADLK);
     call.thread.lock_holder = holder;
   }
-  return call.repeat(blocks, 0, [=, &polls = call.kernel.waits_for_shared_lock] {
+  return call.repeat(blocks, 0, [=] {
     if (holder() != nullptr) {
-      polls |= file->inode->place == Inode::Place::kShared;
+      if (file->inode->place == Inode::Place::kShared)
+        call.kernel.scheduler.note_wait_for_shared_lock();
       return -EAGAIN;
     }
     unlock_range(*file->inode, lock);

@@ -23,7 +23,7 @@ int64_t sys_sysinfo(const Call& call, Address out) {
   facts.uptime = call.kernel.now_ns() / kSecondNs;
   facts.totalram = call.kernel.options.memory_bytes;
   facts.freeram = call.kernel.options.memory_bytes / 4 * 3;
-  facts.procs = static_cast<uint16_t>(call.kernel.threads.size());
+  facts.procs = static_cast<uint16_t>(call.kernel.threads().size());
   facts.mem_unit = 1;
   return call.give(out, facts);
 }

@@ -14,7 +14,7 @@ FutexKey futex_key(const Kernel& kernel, const Thread& thread, Address address, 
     for (const Mapping& mapping : thread.task->mappings()) {
       if (address < mapping.begin || address >= mapping.end || !mapping.is_shared()) continue;
       // A copy of the machine has other inodes, but the same addresses.
-      const MappedFile* file = kernel.file_of(mapping);
+      const MappedFile* file = kernel.mapped_files.find(mapping);
       return {file != nullptr ? reinterpret_cast<uintptr_t>(file->data.get()) : ~mapping.inode,
               mapping.offset + address - mapping.begin};
     }
@@ -26,7 +26,7 @@ FutexKey futex_key(const Kernel& kernel, const Thread& thread, Address address, 
 std::vector<Thread*> futex_waiters(const Kernel& kernel, FutexKey key, int count_max,
                                    uint32_t bits) {
   std::vector<Thread*> found;
-  for (const auto& thread : kernel.threads) {
+  for (const auto& thread : kernel.threads()) {
     const auto& futex = thread->futex;
     if (futex && futex->key == key && (futex->bits & bits) != 0) found.push_back(thread.get());
   }
@@ -37,7 +37,7 @@ std::vector<Thread*> futex_waiters(const Kernel& kernel, FutexKey key, int count
 
 int64_t wake_futex(Kernel& kernel, FutexKey key, int count_max, uint32_t bits = ~0U) {
   const std::vector<Thread*> waiters = futex_waiters(kernel, key, count_max, bits);
-  for (Thread* waiter : waiters) kernel.finish_call(*waiter, 0);
+  for (Thread* waiter : waiters) kernel.scheduler.finish_call(*waiter, 0);
   if (!waiters.empty()) kernel.note_work();
   return std::ssize(waiters);
 }
@@ -122,7 +122,7 @@ void release_futexes(Kernel& kernel, Thread& thread) {
   } catch (const Errno&) {
     // The thread has unmapped that memory, which Linux passes over too.
   } catch (const Breakdown& failure) {
-    kernel.breakdown = failure.text;
+    kernel.breakdown.text = failure.text;
   }
 }
 

@@ -23,7 +23,7 @@ int sys_inotify_add_watch(const Call& call, int number, Text path, uint32_t mask
       call.existing(AT_FDCWD, path, (mask & IN_DONT_FOLLOW) != 0 ? AT_SYMLINK_NOFOLLOW : 0);
   require(file->is_directory() || (mask & IN_ONLYDIR) == 0, ENOTDIR);
   require(call.process.user.may(*file, R_OK), EACCES);
-  call.kernel.watches_shared_files |= file->place == Inode::Place::kShared;
+  if (file->place == Inode::Place::kShared) call.kernel.scheduler.watch_shared_files();
   return instance->add_watch(file, mask);
 }
 

@@ -32,7 +32,7 @@ int64_t read_buffers(const Call& call, int number, const Buffers& buffers, int64
     const int64_t result = file->read(buffers.size(), bytes);
     if (result <= 0) return result;
     if (file->type() != S_IFREG) file->notify(IN_ACCESS);  // a PlainFile has done so
-    ++call.kernel.moved_count;
+    call.kernel.scheduler.note_movement();
     return buffers.scatter(call, bytes);
   });
 }
@@ -99,7 +99,7 @@ int64_t sys_copy_file_range(const Call& call, int from, Address from_position, i
   const size_t copied = target->write_at(to_offset, bytes);
   move_offset(call, *source, from_position, from_offset + copied);
   move_offset(call, *target, to_position, to_offset + copied);
-  call.kernel.idle_call_count = 0;
+  call.kernel.scheduler.note_progress();
   return call.wait_for_disk(call.finish_write(target, to_offset, static_cast<int64_t>(copied), 0));
 }
 
@@ -174,7 +174,7 @@ int64_t write_all(const Call& call, const FilePtr& file, std::string bytes, int 
         queue_signal(call.kernel, call.process, &call.thread,
                      signal_info(SIGPIPE, SI_USER, call.process));
       }
-      ++call.kernel.moved_count;
+      call.kernel.scheduler.note_movement();
       if (count > 0) file->notify(IN_MODIFY);
       if (count > 0) *done += static_cast<size_t>(count);
       if (count <= 0 || !blocks || *done == all.size() || file->inode) return finish(count);

@@ -20,7 +20,7 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
                       ~uint64_t{0}, offset};
   if ((flags & MAP_ANONYMOUS) != 0 || call.file(number)->type() == S_IFCHR) {  // as /dev/zero
     if ((flags & MAP_POPULATE) != 0 && (protection & PROT_WRITE) != 0) {
-      enforce_memory_limit(call.kernel, size);
+      call.kernel.memory_limit.enforce(size);
       if (!call.thread.task) return 0;
     }
     arguments[3] |= MAP_ANONYMOUS;
@@ -29,7 +29,7 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
     call.process.has_shared_memory = true;
     const auto memory = std::make_shared<RealFd>(RealFd::in_memory());
     require(memory->resize(size + -size % kPageBytes) == 0, ENOMEM);
-    call.kernel.note_mapping(memory);
+    call.kernel.mapped_files.add(memory);
     arguments[5] = offset % kPageBytes;
     return call.task.space().map(call.task, arguments, memory.get(), true);
   }
@@ -41,7 +41,7 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
   if (file->inode->data) file->content = file->inode->data;
   // mprotect() can make the mapping writable later.
   const bool may_write = is_shared && file->can_write();
-  MappedFile* mapped = call.kernel.note_mapping(file->content, file->inode->name);
+  MappedFile* mapped = call.kernel.mapped_files.add(file->content, file->inode->name);
   if ((protection & PROT_EXEC) != 0) call.process.code->listed_version = 0;
   if (may_write && mapped != nullptr) {
     call.process.has_shared_memory = true;
@@ -71,7 +71,7 @@ int64_t sys_msync(const Call& call, Address address, size_t size, int flags) {
     if (begin >= end) continue;
     mapped_bytes += end - begin;
     if (how != MS_SYNC || !one.is_shared()) continue;
-    const MappedFile* mapped = call.kernel.file_of(one);
+    const MappedFile* mapped = call.kernel.mapped_files.find(one);
     const InodePtr file = mapped != nullptr ? mapped->written.lock() : nullptr;
     if (!file) continue;
     const SyncScope scope{true, one.offset + begin - one.begin, one.offset + end - one.begin};
@@ -142,7 +142,7 @@ int64_t sys_shmat(const Call& call, int id, Address address, int flags) {
   call.process.has_shared_memory = true;
   const uint64_t protection = PROT_READ | ((flags & SHM_RDONLY) != 0 ? 0 : PROT_WRITE);
   const uint64_t how = MAP_SHARED | (address != 0 ? MAP_FIXED_NOREPLACE : 0);
-  call.kernel.note_mapping(file.data);
+  call.kernel.mapped_files.add(file.data);
   return call.task.space().map(call.task, {address, file.size, protection, how}, file.data.get(),
                                true);
 }
@@ -161,7 +161,7 @@ int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
   facts.shm_perm.gid = facts.shm_perm.cgid = owner.group;
   facts.shm_segsz = segment.file->size;
   const uint64_t number = segment.file->data->inode_number();
-  for (const auto& thread : call.kernel.threads) {
+  for (const auto& thread : call.kernel.threads()) {
     if (!thread->task || thread->tid != thread->process->pid) continue;
     for (const Mapping& mapping : thread->task->mappings()) {
       facts.shm_nattch += mapping.inode == number && mapping.is_shared();

@@ -61,7 +61,7 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
     if (inode->is_link()) return call.process.add(file, flags & O_CLOEXEC);
     const auto name = std::make_shared<UsedName>(at);
     if (!S_ISFIFO(inode->mode)) return add_opened(call, file, name, flags);
-    call.kernel.watches_shared_files |= inode->place == Inode::Place::kShared;
+    if (inode->place == Inode::Place::kShared) call.kernel.scheduler.watch_shared_files();
     return open_named_pipe(call, std::static_pointer_cast<PipeEnd>(file), name, flags);
   } else if ((flags & O_PATH) == 0) {
     require(inode->is_regular() || inode->is_directory(), inode->is_link() ? ELOOP : ENXIO);

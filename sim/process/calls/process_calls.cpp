@@ -38,13 +38,13 @@ int64_t sys_clone(const Call& call, uint32_t flags, Address stack, Address paren
     kernel.lack(fmt::format("clone with the flags {:#x}", flags), EINVAL);
   }
   require(!is_thread || (flags & CLONE_PIDFD) == 0, EINVAL);
-  require(kernel.threads.size() < call.process.limit(RLIMIT_NPROC).rlim_cur, EAGAIN);
+  require(kernel.threads().size() < call.process.limit(RLIMIT_NPROC).rlim_cur, EAGAIN);
   std::unique_ptr<Tracee> task = call.task.clone(flags & CLONE_VM);
   task->registers.rax = 0;
   if (stack != 0) task->registers.rsp = stack;
   if (flags & CLONE_SETTLS) task->registers.fs_base = tls;
   const auto process = is_thread ? call.thread.process : kernel.add_process(call.process);
-  const int tid = is_thread ? ++kernel.last_id : process->pid;
+  const int tid = is_thread ? kernel.new_id() : process->pid;
   Thread& child = kernel.add_thread(process, std::move(task), tid);
   child.name = call.thread.name;
   child.mask = call.thread.mask;
@@ -99,7 +99,7 @@ int sys_exit_group(const Call& call, int code) {
 
 int sys_exit(const Call& call, int code) {
   call.kernel.end_thread(call.thread);
-  for (const auto& other : call.kernel.threads) {
+  for (const auto& other : call.kernel.threads()) {
     if (other->task && other->process == call.thread.process) return 0;
   }
   return sys_exit_group(call, code);
@@ -110,7 +110,7 @@ int64_t wait_for_child(const Call& call, int pid, int options,
                        const std::function<int64_t(int, int)>& report) {
   return call.repeat(true, 0, [=]() -> int64_t {
     bool has_child = false;
-    for (const auto& [id, child] : call.kernel.processes) {
+    for (const auto& [id, child] : call.kernel.processes()) {
       const bool is_meant =
           pid == -1 || pid == id || -child->group == (pid == 0 ? -call.process.group : pid);
       if (child->parent != call.process.pid || !is_meant) continue;
@@ -120,7 +120,7 @@ int64_t wait_for_child(const Call& call, int pid, int options,
       }
       if (!child->exit_status) continue;
       const int64_t result = report(id, *child->exit_status);
-      if ((options & WNOWAIT) == 0) call.kernel.processes.erase(int{id});
+      if ((options & WNOWAIT) == 0) call.kernel.reap(id);
       return result;
     }
     return !has_child ? -ECHILD : (options & WNOHANG) != 0 ? report(0, 0) : -EAGAIN;
@@ -256,8 +256,8 @@ int64_t sys_arch_prctl(const Call& call, int option, Address value) {
 }
 
 int64_t sys_sched_yield(const Call& call) {
-  return call.wait(
-      {.deadline_ns = call.after_ns(next_yield_ns(call.kernel, call.thread)), .signal_result = 0});
+  return call.wait({.deadline_ns = call.after_ns(call.kernel.scheduler.next_yield_ns(call.thread)),
+                    .signal_result = 0});
 }
 
 }  // namespace

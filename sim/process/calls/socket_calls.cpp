@@ -332,7 +332,7 @@ int64_t receive_buffers(const Call& call, const std::shared_ptr<Socket>& socket,
       const int64_t count =
           socket->receive(buffers.size() - got->bytes.size(), flags & MSG_PEEK, next);
       if (count == -EAGAIN) return count;
-      ++call.kernel.moved_count;
+      call.kernel.scheduler.note_movement();
       next.bytes.insert(0, got->bytes);
       *got = std::move(next);
       const bool is_complete = got->bytes.size() == buffers.size() || !got->files.empty();

@@ -76,7 +76,7 @@ class Survey final : public TurnObserver {
   using Lives = std::map<std::tuple<uint32_t, int, uint64_t>, Life>;  // node, pid and memory
 
   bool begin_turn(Kernel& kernel, Thread& thread) override {
-    if (kernel.is_near_memory_limit && kernel.call_count > 0) journey_.may_copy = false;
+    if (kernel.memory_limit.is_near() && kernel.call_count > 0) journey_.may_copy = false;
     std::erase_if(living_, [&](Life* one) {
       if (one->code.expired()) one->ended_at = run_.now();
       return one->code.expired();

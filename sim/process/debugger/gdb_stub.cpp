@@ -235,7 +235,7 @@ std::string GdbStub::change_trap(std::string_view packet) {
 
 std::string GdbStub::threads_xml() const {
   std::string xml;
-  for (const auto& one : kernel_->threads) {
+  for (const auto& one : kernel_->threads()) {
     if (!one->task || one->process != thread_->process) continue;
     xml += fmt::format(R"(<thread id="{:x}" name="{}">{}</thread>)", one->tid,
                        escaped(printable(one->name)), state_text(*one));

@@ -56,7 +56,7 @@ bool Traveller::should_leave_copy() const {
   }
   // Each copy counts towards the machines' limits.
   const auto has_room = [](const Kernel* one) {
-    return one->inherited_bytes < one->options.memory_bytes / 8;
+    return one->memory_limit.inherited_bytes() < one->options.memory_bytes / 8;
   };
   return std::ranges::count(kDistances, journey_.goal_turn - here_.turn) > 0 &&
          std::ranges::all_of(all_kernels(), has_room);

@@ -44,7 +44,7 @@ void BusyComputer::delay(Thread& thread, const BusyOrder& single) {
 
 int64_t BusyComputer::next_end_ns() const {
   int64_t next_ns = kForeverNs;
-  for (const auto& thread : kernel_.threads) {
+  for (const auto& thread : kernel_.threads()) {
     if (thread->busy_until_ns > kernel_.now_ns())
       next_ns = std::min(next_ns, thread->busy_until_ns);
   }

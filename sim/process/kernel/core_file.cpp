@@ -24,7 +24,7 @@ class CoreWriter {
     for (const Mapping& mapping : mappings) add_mapping(mapping);
     add_process();
     add_thread(thread_, signal);
-    for (const auto& other : kernel_.threads) {
+    for (const auto& other : kernel_.threads()) {
       if (other->task && other->process == thread_.process && other.get() != &thread_)
         add_thread(*other, signal);
     }
@@ -51,13 +51,13 @@ class CoreWriter {
   }
 
   bool is_of_real_file(const Mapping& mapping) const {
-    return mapping.name.starts_with('/') && kernel_.file_of(mapping) == nullptr;
+    return mapping.name.starts_with('/') && kernel_.mapped_files.find(mapping) == nullptr;
   }
 
   std::set<uint64_t> pages_of(const Mapping& mapping) const {
     const std::vector<uint64_t> changed = thread_.task->changed_pages(mapping);
     std::set<uint64_t> pages(changed.begin(), changed.end());
-    if (const MappedFile* file = kernel_.file_of(mapping)) {
+    if (const MappedFile* file = kernel_.mapped_files.find(mapping)) {
       for_each_page(*file->data, [&](uint64_t offset, std::string_view) {
         if (offset - mapping.offset < mapping.end - mapping.begin)
           pages.insert(mapping.begin + offset - mapping.offset);

@@ -45,7 +45,7 @@ std::optional<Executable> read_loader(Kernel& kernel, const Process& process,
   }
   require(file->is_regular(), EACCES);
   const Executable loader(kernel.files.content(*file), ELIBBAD);
-  kernel.note_mapping(loader.file, file->name);
+  kernel.mapped_files.add(loader.file, file->name);
   return loader;
 }
 
@@ -123,12 +123,12 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   const std::optional<Executable> loader = read_loader(kernel, process, program.loader_path);
   require(bytes_on_stack(arguments) + bytes_on_stack(environment) <= kStack.size() / 4, E2BIG);
   Tracee& task = *thread.task;
-  kernel.note_mapping(content, file->name);
-  kernel.note_mapping(kernel.clock_file);
-  task.exec(*kernel.clock_file);
+  kernel.mapped_files.add(content, file->name);
+  kernel.mapped_files.add(kernel.clock_file());
+  task.exec(*kernel.clock_file());
   process.code = std::make_shared<Code>();
 
-  for (const auto& other : kernel.threads) {
+  for (const auto& other : kernel.threads()) {
     if (other->process == thread.process && other.get() != &thread) kernel.end_thread(*other);
   }
   task.write(kProgramNameAddress, path.substr(0, kPageBytes - 1));
@@ -138,7 +138,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   process.arguments = std::move(arguments);
   process.environment = environment;
   write_first_stack(kernel, thread, load(task, program, loader));
-  process.memory_id = ++kernel.memory_count;
+  process.memory_id = kernel.new_memory_id();
   process.has_shared_memory = false;
   process.aio_contexts.clear();
   std::erase_if(process.timers, [](const auto& entry) { return entry.first >= 0; });

@@ -1,8 +1,5 @@
-// The killer of processes on a machine that is out of memory.
-//
-// Programs take memory without a call, so it is measured: roughly at the ticks of the real clock,
-// and after every turn once the limit is near. The turn in which a process dies is therefore the
-// same in every run, although the ticks are not.
+#include "sim/process/kernel/memory_limit.h"
+
 #include <set>
 
 #include "sim/process/kernel/kernel.h"
@@ -20,7 +17,7 @@ MemoryUse measure_memory(const Kernel& kernel, uint64_t more_bytes,
   MemoryUse use;
   uint64_t largest_bytes = 0;
   std::set<uint64_t> seen;
-  for (const auto& thread : kernel.threads) {
+  for (const auto& thread : kernel.threads()) {
     if (!thread->task || !seen.insert(thread->process->memory_id).second) continue;
     uint64_t bytes = (*thread->task.*bytes_of_task)();
     if (thread->process == kernel.current->process) bytes += more_bytes;
@@ -34,25 +31,25 @@ MemoryUse measure_memory(const Kernel& kernel, uint64_t more_bytes,
 
 }  // namespace
 
-void enforce_memory_limit(Kernel& kernel, uint64_t more_bytes) {
+void MemoryLimit::enforce(uint64_t more_bytes) {
   // Policies: more than threads can take between their ticks, and than Linux's counters are off.
   constexpr uint64_t kNearBytes = 512 << 20;
   constexpr uint64_t kRoughBytes = 16 << 20;
-  const uint64_t limit = kernel.options.memory_bytes;
+  const uint64_t limit = kernel_.options.memory_bytes;
   more_bytes = std::min(more_bytes, limit);
   for (;;) {
     const uint64_t bound =
-        kernel.inherited_bytes + measure_memory(kernel, more_bytes, &Tracee::resident_bytes).bytes;
-    kernel.is_near_memory_limit = bound + std::min(kNearBytes, limit / 2) > limit;
+        inherited_bytes_ + measure_memory(kernel_, more_bytes, &Tracee::resident_bytes).bytes;
+    is_near_ = bound + std::min(kNearBytes, limit / 2) > limit;
     if (bound + kRoughBytes <= limit) return;
     // Linux counts a page that a copy shares with its original only in part, or not at all.
-    if (kernel.inherited_bytes > 0) throw Breakdown{"the memory of a copy cannot be measured"};
-    const MemoryUse use = measure_memory(kernel, more_bytes, &Tracee::own_bytes);
+    if (inherited_bytes_ > 0) throw Breakdown{"the memory of a copy cannot be measured"};
+    const MemoryUse use = measure_memory(kernel_, more_bytes, &Tracee::own_bytes);
     if (use.bytes <= limit) return;
-    kernel.remark(fmt::format("the machine's {} MiB of memory are used up, so Linux kills {}",
-                              limit >> 20, use.largest->program));
+    kernel_.remark(fmt::format("the machine's {} MiB of memory are used up, so Linux kills {}",
+                               limit >> 20, use.largest->program));
     use.largest->is_out_of_memory = true;
-    kernel.end_process(*use.largest, SIGKILL);
+    kernel_.end_process(*use.largest, SIGKILL);
   }
 }
 

@@ -12,7 +12,7 @@ const Binary* binary_of(const Kernel& kernel, const Mapping& mapping) {
     std::unique_ptr<Binary> binary;
   };
   static std::map<std::pair<std::string, uint64_t>, Known> all;
-  const MappedFile* file = kernel.file_of(mapping);
+  const MappedFile* file = kernel.mapped_files.find(mapping);
   struct stat facts {};
   if (file == nullptr) {
     if (!mapping.name.starts_with('/') || stat(mapping.name.c_str(), &facts) != 0) return nullptr;

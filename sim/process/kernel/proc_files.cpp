@@ -32,7 +32,7 @@ std::string ids_text(const Ids& ids) {
 
 std::vector<const Thread*> threads_of(const Kernel& kernel, int pid) {
   std::vector<const Thread*> found;
-  for (const auto& thread : kernel.threads) {
+  for (const auto& thread : kernel.threads()) {
     if (thread->task && thread->process->pid == pid) found.push_back(thread.get());
   }
   return found;
@@ -176,7 +176,7 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
 
 void refresh_proc(Kernel& kernel, const InodePtr& proc) {
   std::erase_if(proc->entries, [](const auto& entry) { return entry.second->refresh != nullptr; });
-  for (const auto& entry : kernel.processes) {
+  for (const auto& entry : kernel.processes()) {
     const int pid = entry.first;
     const InodePtr own = kernel.files.add(proc, std::to_string(pid), S_IFDIR | 0555);
     own->pid = pid;
@@ -187,7 +187,7 @@ void refresh_proc(Kernel& kernel, const InodePtr& proc) {
   // Containers log to /proc/1/fd/1.
   if (kernel.options.image)
     kernel.files.add(kernel.files.add(proc, "1", S_IFDIR | 0555), "fd", S_IFLNK | 0777)->target =
-        fmt::format("../{}/fd", kernel.first_pid);
+        fmt::format("../{}/fd", kernel.program.first_pid);
   if (kernel.current == nullptr) return;
   kernel.files.add(proc, "self", S_IFLNK | 0777)->target =
       std::to_string(kernel.current->process->pid);

@@ -46,14 +46,14 @@ rlimit Process::limit(int resource) const {
 std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
   auto process = std::make_shared<Process>();
   static_cast<Heritage&>(*process) = heritage;
-  process->pid = ++last_id;
-  process->memory_id = ++memory_count;
-  return processes[process->pid] = process;
+  process->pid = new_id();
+  process->memory_id = new_memory_id();
+  return processes_[process->pid] = process;
 }
 
 Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task,
                            int tid) {
-  Thread& thread = *threads.emplace_back(std::make_shared<Thread>());
+  Thread& thread = *threads_.emplace_back(std::make_shared<Thread>());
   thread.tid = tid;
   thread.process = std::move(process);
   thread.task = std::move(task);
@@ -61,8 +61,8 @@ Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tra
 }
 
 Process* Kernel::find_process(int pid) const {
-  const auto found = processes.find(pid);
-  return found == processes.end() ? nullptr : found->second.get();
+  const auto found = processes_.find(pid);
+  return found == processes_.end() ? nullptr : found->second.get();
 }
 
 Owner Kernel::owner_of(int pid) const {
@@ -71,7 +71,7 @@ Owner Kernel::owner_of(int pid) const {
 }
 
 Thread* Kernel::find_thread(int tid) const {
-  for (const auto& thread : threads) {
+  for (const auto& thread : threads_) {
     if (thread->task && thread->tid == tid) return thread.get();
   }
   return nullptr;
@@ -79,9 +79,9 @@ Thread* Kernel::find_thread(int tid) const {
 
 Thread* Kernel::last_thread_of(const Process& process) const {
   Thread* found = nullptr;
-  for (const auto& thread : threads) {
+  for (const auto& thread : threads_) {
     if (thread->task && thread->process.get() == &process &&
-        (found == nullptr || thread->tid == last_tid))
+        (found == nullptr || thread->tid == scheduler.last_tid()))
       found = thread.get();
   }
   return found;
@@ -89,17 +89,19 @@ Thread* Kernel::last_thread_of(const Process& process) const {
 
 void Kernel::end_thread(Thread& thread) {
   if (!thread.task) return;
-  thread.wait.reset();
-  thread.futex.reset();
-  thread.lock_holder = nullptr;
-  if (breakdown.empty()) calls.release_futexes(*this, thread);
+  scheduler.end_wait(thread);
+  if (breakdown.text.empty()) calls.release_futexes(*this, thread);
   thread.task.reset();
+}
+
+void Kernel::remove_ended_threads() {
+  std::erase_if(threads_, [](const auto& thread) { return !thread->task; });
 }
 
 void Kernel::end_process(Process& process, int status, int own_signal) {
   CHECK(!process.exit_status);
   const ProgramExit how{WEXITSTATUS(status), WTERMSIG(status), process.is_out_of_memory};
-  const bool ends_all = process.pid == first_pid &&
+  const bool ends_all = process.pid == program.first_pid &&
                         (status != 0 || policies().ends_with_first_process || options.container);
   if (options.on_death) {
     const Thread* last = last_thread_of(process);
@@ -108,9 +110,9 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
     };
     options.on_death({process.pid, last != nullptr ? last->tid : 0, own_signal,
                       process.command != 0, process.program.substr(process.program.rfind('/') + 1),
-                      process.parent, how, ends_all || std::ranges::none_of(processes, stays)});
+                      process.parent, how, ends_all || std::ranges::none_of(processes_, stays)});
   }
-  for (const auto& thread : threads) {
+  for (const auto& thread : threads_) {
     if (thread->process.get() == &process) end_thread(*thread);
   }
   while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
@@ -119,14 +121,14 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   process.exit_status = status;
   Process* adopter = find_process(process.parent);
   while (adopter != nullptr && !adopter->adopts_orphans) adopter = find_process(adopter->parent);
-  for (const auto& [pid, child] : processes) {
+  for (const auto& [pid, child] : processes_) {
     if (child->parent != process.pid) continue;
     child->parent = adopter != nullptr ? adopter->pid : 1;
     if (adopter != nullptr && child->exit_status)
       queue_signal(*this, *adopter, nullptr, signal_info(SIGCHLD, CLD_EXITED, *child));
     queue_signal(*this, *child, nullptr, signal_info(child->parent_death_signal, SI_USER, 0));
     if (process.parent == 1 && process.command == 0) {
-      queue_signal(*this, *child, nullptr, signal_info(stop_signal, SI_USER, 1));
+      queue_signal(*this, *child, nullptr, signal_info(program.stop_signal, SI_USER, 1));
     }
   }
   if (Process* parent = find_process(process.parent)) {
@@ -137,7 +139,7 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
     if (action.is_ignored() || (action.flags & SA_NOCLDWAIT) != 0) process.parent = 1;
   }
   // Process 1, which is only a number, reaps at once.
-  std::erase_if(processes, [](const auto& entry) {
+  std::erase_if(processes_, [](const auto& entry) {
     return entry.second->parent == 1 && entry.second->exit_status;
   });
   if (const auto command = commands.find(process.command); command != commands.end()) {
@@ -146,36 +148,36 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
     return end_all(process.command);
   }
   if (ends_all) end_all();
-  if (process.pid == first_pid && has_program()) {
+  if (process.pid == program.first_pid && has_program()) {
     const auto left =
-        std::ranges::find(processes, 0, [](const auto& one) { return one.second->command; });
+        std::ranges::find(processes_, 0, [](const auto& one) { return one.second->command; });
     remark(fmt::format("its first process exits with 0, and {} runs on", left->second->program));
   }
   if (has_program()) return;
-  exit = how;
+  program.exit = how;
   // A shell or a JVM reports the signal as an exit code.
-  const bool is_stopped =
-      stop_signal != 0 && (how.signal == stop_signal || how.code == 128 + stop_signal);
-  if (status != 0 && !is_stopped) blame_recent_refusals();
+  const bool is_stopped = program.stop_signal != 0 && (how.signal == program.stop_signal ||
+                                                       how.code == 128 + program.stop_signal);
+  if (status != 0 && !is_stopped) refusals.blame_recent();
 }
 
+void Kernel::reap(int pid) { processes_.erase(pid); }
+
 bool Kernel::has_program() const {
-  return std::ranges::any_of(processes, [](const auto& one) { return one.second->command == 0; });
+  return std::ranges::any_of(processes_, [](const auto& one) { return one.second->command == 0; });
 }
 
 void Kernel::end_all(std::optional<int> command) {
   const auto is_meant = [&](int number) { return command.value_or(number) == number; };
-  for (const auto& thread : threads) {
-    if (!is_meant(thread->process->command)) continue;
-    thread->futex.reset();
-    thread->wait.reset();
+  for (const auto& thread : threads_) {
+    if (is_meant(thread->process->command)) scheduler.end_wait(*thread);
   }
-  for (const auto& thread : threads) {
+  for (const auto& thread : threads_) {
     if (is_meant(thread->process->command)) end_thread(*thread);
   }
-  for (const auto& [pid, process] : std::map(processes)) {
+  for (const auto& [pid, process] : std::map(processes_)) {
     if (!is_meant(process->command)) continue;
-    processes.erase(pid);
+    processes_.erase(pid);
     while (!process->descriptors.empty()) process->close(process->descriptors.begin()->first);
     process->timers.clear();
     process->aio_contexts.clear();
@@ -184,7 +186,7 @@ void Kernel::end_all(std::optional<int> command) {
   for (auto& [number, one] : commands) {
     if (is_meant(number) && !one.exit) one.exit = ProgramExit{.signal = SIGKILL};
   }
-  if (!command) calls_until_stall = 0;
+  if (!command) scheduler.cancel_stall();
 }
 
 }  // namespace tally::sim::os

@@ -80,7 +80,7 @@ void enter_handler(Thread& thread, const siginfo_t& info, SignalSet mask_before)
 void interrupt_wait(Kernel& kernel, Thread& thread, const SignalAction& action) {
   const Wait& wait = *thread.wait;
   const int64_t result = wait.on_give_up ? wait.on_give_up(wait.signal_result) : wait.signal_result;
-  kernel.finish_call(thread, result == kRestarts ? -EINTR : result);
+  kernel.scheduler.finish_call(thread, result == kRestarts ? -EINTR : result);
   if (result != kRestarts || (action.flags & SA_RESTART) == 0) return;
   thread.task->registers.rax = thread.call_number;
   thread.task->registers.rip -= 2;
@@ -122,7 +122,8 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
 }  // namespace
 
 void note_crash(Kernel& kernel, const Process& process) {
-  if (process.command == 0 && process.pid != kernel.first_pid) kernel.blame_recent_refusals();
+  if (process.command == 0 && process.pid != kernel.program.first_pid)
+    kernel.refusals.blame_recent();
 }
 
 siginfo_t signal_info(int signal, int code, const Process& sender) {

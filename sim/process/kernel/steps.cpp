@@ -9,7 +9,7 @@ namespace {
 std::string found_path(const Found& at) { return at.directory->path() + "/" + at.name; }
 
 void offer_step(Kernel& kernel, StepType type, const std::string& name, TcpSocket socket = {}) {
-  kernel.may_take_step = false;
+  kernel.scheduler.forbid_step();
   if (kernel.options.on_step({.type = type, .name = name, .socket = socket}))
     throw StepStop{kernel.current->tid, true};
 }
@@ -17,12 +17,12 @@ void offer_step(Kernel& kernel, StepType type, const std::string& name, TcpSocke
 }  // namespace
 
 void Kernel::before_change(StepType type, std::string_view verb, const Inode& file) {
-  if (!may_take_step || !files.outlasts_programs(file)) return;
+  if (!scheduler.may_take_step() || !files.outlasts_programs(file)) return;
   offer_step(*this, type, disk_step_name(verb, file.path()));
 }
 
 void Kernel::before_change(StepType type, std::string_view verb, const Found& at, const Found* to) {
-  if (!may_take_step || !files.outlasts_programs(*at.directory)) return;
+  if (!scheduler.may_take_step() || !files.outlasts_programs(*at.directory)) return;
   offer_step(*this, type,
              disk_step_name(verb, found_path(at), to != nullptr ? found_path(*to) : ""));
 }
@@ -30,7 +30,7 @@ void Kernel::before_change(StepType type, std::string_view verb, const Found& at
 void Kernel::before_transfer(std::string_view verb, TcpSocket socket, int& count) {
   constexpr int kHandshakeCalls = 6;
   const SimTcp& tcp = *options.tcp;
-  if (!may_take_step || tcp.remote_address(socket).ip >= tcp.host_count()) return;
+  if (!scheduler.may_take_step() || tcp.remote_address(socket).ip >= tcp.host_count()) return;
   count = std::min(count + 1, kHandshakeCalls);
   const bool has_opened = SimTcp::has_opened(socket);
   offer_step(
@@ -58,12 +58,12 @@ void Kernel::tell_use(TextUse::Kind kind, const Process& process, const InodePtr
 }
 
 void Kernel::after_line(std::string_view line) {
-  if (may_take_step && options.on_step({.name = line})) step_stop = {current->tid, false};
+  if (scheduler.may_take_step() && options.on_step({.name = line})) scheduler.stop_after_call();
 }
 
 // The thread need not wait: the risk lies in what it does next.
 void Kernel::after_failed_sync() {
-  ++disk_trouble_count;
+  refusals.note_disk_trouble();
   if (options.on_step) options.on_step({StepType::kRisk, kFailedSync});
 }
 
@@ -71,7 +71,7 @@ void Kernel::after_rename(const Inode& inode, bool replaces) {
   if (!options.on_step || !volume.name_can_overtake(inode, replaces) ||
       current->process->command != 0)
     return;
-  if (options.on_step({StepType::kRisk, kUnsyncedRename})) step_stop = {current->tid, false};
+  if (options.on_step({StepType::kRisk, kUnsyncedRename})) scheduler.stop_after_call();
 }
 
 }  // namespace tally::sim::os

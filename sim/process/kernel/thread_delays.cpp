@@ -18,7 +18,7 @@ bool can_race(const Thread& thread) {
 std::vector<const Tracee*> racing_tasks(const Kernel& kernel) {
   std::vector<const Tracee*> tasks;
   std::set<uint64_t> memories;
-  for (const auto& thread : kernel.threads) {
+  for (const auto& thread : kernel.threads()) {
     if (thread->task && can_race(*thread) && memories.insert(thread->process->memory_id).second)
       tasks.push_back(thread->task.get());
   }
@@ -47,7 +47,7 @@ bool ThreadDelays::end(int64_t id) {
     scouts_.clear();
   }
   bool has_released = false;
-  for (const auto& thread : kernel_.threads) {
+  for (const auto& thread : kernel_.threads()) {
     // Those that spin wait for as long.
     if (thread->parked_until_ns <= kernel_.now_ns() ||
         !ends_ns_.contains({thread->parked_until_ns, id}))

@@ -114,7 +114,7 @@ class Turn {
     constexpr unsigned kSilentSecondsMax = 10;
     for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
       std::optional<Stop> stop = task_.resume();
-      if (stop == Stop::kTick || kernel_.is_near_memory_limit) enforce_memory_limit(kernel_);
+      if (stop == Stop::kTick || kernel_.memory_limit.is_near()) kernel_.memory_limit.enforce();
       if (!thread_.task) return std::nullopt;
       if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
         stop = park_if_spinning(task_, size_t{32} * ticks);
@@ -124,7 +124,7 @@ class Turn {
     // Only the processor's counters could end this turn at a place that repeats, so the user must.
     const std::optional<uint64_t> address = address_in_loop(task_);
     if (observer_ != nullptr) observer_->end_turn(TurnEnd::kSpin);
-    kernel_.give_up_at(
+    kernel_.scheduler.give_up_at(
         thread_,
         fmt::format(
             "has computed for {} seconds without a system call{}", kSilentSecondsMax,

@@ -1,0 +1,102 @@
+// Scheduler chooses a thread, runs it to its next system call, and has that call answered. Only one
+// thread runs at a time.
+//
+// Before each turn, it finds the threads that are ready:
+// 1. Timers expire, and what other machines have sent arrives.
+// 2. Waiting calls are tried again, the longest wait first. As in the wait queues of Linux, a lock
+//    or a connection goes to the longest waiter.
+// 3. Each thread takes one signal, the oldest thread first.
+// It repeats these steps until they change nothing. Then the seed chooses among the ready threads.
+#pragma once
+
+#include <unordered_set>
+
+#include "sim/process/kernel/process.h"
+
+namespace tally::sim::os {
+
+struct Kernel;
+
+// Where the machine waits for a fault. It is thrown out of a call that has had no effect yet.
+struct StepStop {
+  int tid;
+  bool is_before_call;
+};
+
+class Scheduler {
+ public:
+  explicit Scheduler(Kernel& kernel) : kernel_(kernel) {}
+
+  // Runs threads until `until_ns`. Returns when there is more to do.
+  int64_t run(int64_t until_ns);
+  // The thread that ran last, or 0.
+  int last_tid() const { return last_tid_; }
+  // Throws Breakdown, and keeps the stack of the thread.
+  [[noreturn]] void give_up_at(const Thread& thread, const std::string& what);
+
+  // ---- Calls
+  // REQUIRES: the thread does not wait yet.
+  void begin_wait(Thread& thread, Wait how);
+  // Ends the wait of a thread, if it has one, without giving its call a result.
+  void end_wait(Thread& thread);
+  void finish_call(Thread& thread, int64_t result);
+  // A waiting call has moved bytes, which may end other waits.
+  void note_movement() { ++moved_count_; }
+  // No event tells a machine what others do to a shared volume, so it looks again and again.
+  void note_wait_for_shared_lock() { waits_for_shared_lock_ = true; }
+  void watch_shared_files() { watches_shared_files_ = true; }
+
+  // ---- Polling
+  // The current call does real work, so the machine does not poll.
+  void note_progress() { idle_call_count_ = 0; }
+  // Returns how long a thread pauses that yields now.
+  int64_t next_yield_ns(Thread& thread) const;
+  // See Machine::is_restless().
+  bool is_restless() const;
+
+  // ---- Faults
+  // True while the current call may be a step, and has had no effect.
+  bool may_take_step() const { return may_take_step_; }
+  void forbid_step() { may_take_step_ = false; }
+  // Lets run() return after the current call.
+  void stop_after_call();
+  // See Machine::stall_thread().
+  void stall_thread(uint64_t choice);
+  void cancel_stall() { calls_until_stall_ = 0; }
+  void release_threads();
+
+ private:
+  int64_t find_ready_threads();
+  void try_to_finish(Thread& thread);
+  Thread& choose_thread();
+  void take_turn(Thread& thread);
+  void park_spinner(Thread& thread);
+  int64_t coarse_polling_ns();
+  void charge_call(Thread& thread);
+  int64_t answer_call(Thread& thread);
+  void make_call(Thread& thread);
+  void leave_step();
+  void stall(Thread& thread);
+  Thread* thread_at_step() const;
+
+  Kernel& kernel_;
+  std::vector<Thread*> waiters_;  // the longest wait first; some may wait no longer
+  std::vector<Thread*> ready_;    // the oldest first; valid after find_ready_threads()
+  int last_tid_ = 0;
+  uint64_t choice_count_ = 0;  // how often several threads were ready
+  uint64_t moved_count_ = 0;
+  bool waits_for_shared_lock_ = false;  // since the machine was last idle
+  bool watches_shared_files_ = false;   // for good
+
+  int64_t busy_call_count_ = 0;               // since all threads last waited
+  int64_t idle_call_count_ = 0;               // since then, or since a call made progress
+  std::unordered_set<uint64_t> known_calls_;  // see Thread::call_key; a new call is progress
+  uint64_t polling_call_count_ = 0;           // of all calls that were slowed down
+  uint64_t spin_count_ = 0;                   // of all turns that ended in a spin
+
+  bool may_take_step_ = false;
+  std::optional<StepStop> step_stop_;  // from where run() has returned until its next call
+  uint64_t calls_until_stall_ = 0;     // 0 if no stall is due
+};
+
+}  // namespace tally::sim::os
