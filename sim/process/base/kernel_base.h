@@ -22,6 +22,7 @@ struct KernelBase {
   virtual ~KernelBase() = default;
   KernelBase(const KernelBase&) = delete;
 
+  const MachinePolicies& policies() const { return options.policies; }
   int64_t now_ns() const { return clock->monotonic_ns; }
   int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
   uint32_t own_ip() const { return options.addresses.ip_of(options.number); }
@@ -35,10 +36,12 @@ struct KernelBase {
   [[noreturn]] void lack(const std::string& what, int error);
 
   MachineOptions options;
-  ClockPage* clock = nullptr;
-  uint64_t call_count = 0;
-  uint64_t random_count = 0;
-  std::map<std::string, uint64_t> lacks;
+  ClockPage* clock = nullptr;             // Kernel maps it, and programs advance it as they read it
+  uint64_t call_count = 0;                // of all turns; only Scheduler counts them
+  std::map<std::string, uint64_t> lacks;  // see Machine::lacks(); only grows
+
+ private:
+  uint64_t random_count_ = 0;
 };
 
 std::string random_uuid(KernelBase& kernel);
