@@ -266,6 +266,7 @@ void Machine::send_signal(int signal) {
   }
 }
 
+int Machine::stop_signal() const { return kernel_->program.stop_signal; }
 bool Machine::is_running() const { return kernel_->has_program(); }
 bool Machine::has_fixed_port() const { return kernel_->sockets->has_fixed_port(); }
 std::optional<ProgramExit> Machine::exit() const { return kernel_->program.exit; }

@@ -66,6 +66,8 @@ class Machine {
   void kill();
   // Sends a signal to the started program, and later to the processes that it leaves behind.
   void send_signal(int signal);
+  // The last signal of send_signal() since the start of the program, or 0.
+  int stop_signal() const;
   // True while a process of the program exists. If the started program exits with 0, its children
   // run on, as a daemon does. Any other end of it ends them too.
   bool is_running() const;

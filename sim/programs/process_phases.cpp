@@ -318,10 +318,9 @@ void ProcessCluster::on_deadline() {
                   .who = setup_ ? "" : (*first)->program().launch().title};
   if (phase_ == Phase::kRejoin) {
     finding.rule = "a healed node does not work again";
-    finding.message =
-        fmt::format("{} ms (recovers_within_ms{}) after the last fault, ",
-                    (deadline_ - entered_at_) / ms(1),
-                    deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "");
+    finding.message = fmt::format(
+        "{} ms (recovers_within_ms{}) after the last fault, ", (deadline_ - entered_at_) / ms(1),
+        deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "");
   } else {
     const bool has_faults = run_.faults.has_begun();
     finding.oracle = has_faults ? Oracle::kLiveness : Oracle::kSetup;

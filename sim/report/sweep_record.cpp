@@ -122,6 +122,7 @@ void add_failures_in(const dom::element& line, RunResult::Verdict verdict, Sweep
   if (violations.empty()) record.failures.push_back(run);
   for (const dom::element& violation : violations) {
     run.kind = text_in(violation, "fingerprint");
+    run.short_kind = text_in(violation, "case");
     run.message = text_in(violation, "message");
     record.failures.push_back(run);
   }

@@ -22,9 +22,10 @@ struct FailedRun {
   // The kind of failure, such as "election safety: two leaders in one term" or "undecided". The
   // report groups runs by this text.
   std::string kind;
-  FailureText message;  // what has happened; only a headline if it comes from a file
-  std::string replay;   // the command that repeats the run
-  std::string origin;   // the path of the results that have this run; may be empty
+  std::string short_kind;  // the same for Violation::short_clause, or ""
+  FailureText message;     // what has happened; only a headline if it comes from a file
+  std::string replay;      // the command that repeats the run
+  std::string origin;      // the path of the results that have this run; may be empty
   // The sweep has ended while it confirmed this violation. Saved results have only the message.
   bool is_cut_short = false;
 };

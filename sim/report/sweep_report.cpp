@@ -95,7 +95,7 @@ class SweepPage {
       if (facts_.has_violation) break;
       lines.add(fmt::format("<p>{} {} {}, such as seed {}: {}</p>", counted(one.runs.size(), "run"),
                             one.runs.size() == 1 ? "is" : "are", html_text(one.run->kind),
-                            one.run->seed, html_text(one.run->message)));
+                            one.run->seed, html_text(one.run->message.text())));
     }
     for (const std::string& text : facts_.shortfalls) {
       lines.add(fmt::format("<{0}>{1}</{0}>", text.find('\n') == text.npos ? "p" : "pre",

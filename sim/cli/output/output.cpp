@@ -49,6 +49,11 @@ int exit_code(const RunResult& result) {
   return result.violates(sim::Oracle::kSetup) ? kExitUsage : exit_code(result.verdict);
 }
 
+std::string short_fingerprint(const Violation& violation) {
+  if (violation.short_clause.empty()) return {};
+  return fingerprint(Violation{violation.oracle, violation.short_clause, {}});
+}
+
 sim::FailureText message_of(const RunResult& result) {
   return result.violation ? result.violation->message : result.reason;
 }
@@ -56,7 +61,7 @@ sim::FailureText message_of(const RunResult& result) {
 namespace {
 
 Json json_of_violation(const Violation& violation) {
-  return Json::object(
+  Json all = Json::object(
       {{"oracle", name_of(violation.oracle)},
        {"message", violation.message.text()},
        {"event", violation.event},
@@ -64,6 +69,8 @@ Json json_of_violation(const Violation& violation) {
        {"id", sim::failure_id(name_of(violation.oracle), violation.aliases.empty()
                                                              ? violation.clause
                                                              : violation.aliases.front())}});
+  if (!violation.short_clause.empty()) all.add("case", short_fingerprint(violation));
+  return all;
 }
 
 std::string network_text(const sim::Params::Network& network) {

@@ -41,6 +41,8 @@ std::string& program_name();
 // Returns the message of the violation, or else the reason.
 sim::FailureText message_of(const sim::RunResult& result);
 // Returns the violation as a JSON object, or null.
+// The fingerprint for Violation::short_clause, or "" if it has none.
+std::string short_fingerprint(const sim::Violation& violation);
 Json violation_json(const sim::RunResult& result);
 
 // Returns the first lines of a run's output: its seed, the git commit from which this program was

@@ -34,13 +34,25 @@ constexpr const char* kCompletion = "the sweep is complete";
 
 std::string first_line(const std::string& text) { return text.substr(0, text.find('\n')); }
 
+// A case has the short name of its failure, unless another failure has that too.
+std::string case_name(const sim::SweepRecord& record, const sim::FailedRun& run) {
+  const auto shares_it = [&](const sim::FailedRun& other) {
+    return other.kind != run.kind &&
+           (other.short_kind == run.short_kind || other.kind == run.short_kind);
+  };
+  const bool is_unique =
+      !run.short_kind.empty() && std::ranges::none_of(record.failures, shares_it);
+  return is_unique ? run.short_kind : run.kind;
+}
+
 JunitCase violation_case(const sim::SweepRecord& record, const FailureKind& runs) {
   const sim::FailedRun* shown = &shown_run(record, runs);
   std::string story;
   if (const auto told = record.stories.find(shown->kind); told != record.stories.end()) {
     story = story_text(told->first, told->second);
   }
-  return {"violations", shown->kind, JunitCase::kFailure, first_line(shown->message.text()),
+  return {"violations", case_name(record, *shown), JunitCase::kFailure,
+          first_line(shown->message.text()),
           fmt::format("{} of {} failed in this way{}.\nseed {}: {}\nreplay: {}\n{}",
                       with_commas(runs.size()), counted(record.seed_count, "run"),
                       record.fail_without_faults.contains(shown->kind)

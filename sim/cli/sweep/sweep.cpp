@@ -175,6 +175,7 @@ class Sweep {
     run.verdict = result.verdict;
     run.kind = fingerprint(result);
     run.message = message_of(result);
+    if (result.violation) run.short_kind = short_fingerprint(*result.violation);
     run.replay = run_command_line(run.seed, flags_);
     sim::RunSpec spec;
     const bool has_spec =
@@ -196,6 +197,7 @@ class Sweep {
     say(announcement_of(record_.failures.emplace_back(run), result.violation, spec));
     for (const sim::Violation& other : result.also) {
       run.kind = fingerprint(other);
+      run.short_kind = short_fingerprint(other);
       run.message = other.message;
       say(announcement_of(record_.failures.emplace_back(run), other, spec));
     }

@@ -12,6 +12,7 @@
 
 #include "sim/process/base/addresses.h"
 #include "sim/process/base/container.h"
+#include "sim/process/base/deeds.h"
 #include "sim/process/base/policies.h"
 #include "sim/process/image/image.h"
 #include "sim/world/steps/step.h"
@@ -48,6 +49,7 @@ struct Death {
   int parent = 0;
   std::optional<ProgramExit> exit = {};  // unless it is stuck
   bool ends_program = false;             // no other process of it stays
+  Deeds deeds = {};
 };
 
 // What a process of the program, and not of a command, does with text that may be a log.
@@ -151,6 +153,8 @@ struct MachineOptions {
   std::function<void(const std::string& text)> on_remark{};
   std::function<void(const TextUse&)> on_text{};
   std::function<void(const Death&)> on_death{};
+  // A process of the program is killed with all others, and so gets no Death.
+  std::function<void(const Deeds&)> on_killed{};
   // A thread is being delayed, just as it would by this order at `begin_ms`. Delays need this.
   std::function<void(const DelayOrder&, int64_t begin_ms, int tid)> on_delay{};
   // A thread is being delayed, just as it would by this order. A busy computer needs this.

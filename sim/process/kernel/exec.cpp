@@ -137,6 +137,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   process.program = file->path();
   process.arguments = std::move(arguments);
   process.environment = environment;
+  begin_deeds(kernel, process);
   write_first_stack(kernel, thread, load(task, program, loader));
   process.memory_id = kernel.new_memory_id();
   process.has_shared_memory = false;

@@ -224,4 +224,12 @@ void deliver_fault(Kernel& kernel, Thread& thread);
 int64_t return_from_handler(Thread& thread);
 bool is_on_signal_stack(const Thread& thread);
 
+// ---- deeds.cpp
+
+// The process has loaded a program.
+void begin_deeds(const Kernel& kernel, Process& process);
+// The thread returns from its call with this result.
+void note_deed(const Kernel& kernel, Thread& thread, int64_t result);
+Deeds deeds_of(const Kernel& kernel, const Process& process);
+
 }  // namespace tally::sim::os

@@ -93,6 +93,8 @@ struct Process : Heritage {
   uint64_t memory_id = 0;  // equal in processes that share their memory
   int64_t cpu_ns = 0;
   Transfers reads, writes;
+  Deeds deeds;           // without its age
+  int64_t began_ns = 0;  // when `deeds` began
   bool is_out_of_memory = false;
   bool is_stopped = false;
   std::optional<int> exit_status;  // as wait() gives it
@@ -124,6 +126,7 @@ struct Thread {
   uint64_t call_number = 0;  // of its current or last call
   uint64_t call_key = 0;     // a hash of its number, its first argument and its paths
   std::string call_text;     // only if calls are traced
+  int64_t returned_ns = 0;   // from its last call, or 0
   std::optional<Wait> wait;
   std::optional<FutexWait> futex;
   std::function<const void*()> lock_holder;  // while it waits for a lock: who has that now

@@ -47,6 +47,7 @@ std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
   auto process = std::make_shared<Process>();
   static_cast<Heritage&>(*process) = heritage;
   process->pid = new_id();
+  process->began_ns = now_ns();
   process->memory_id = new_memory_id();
   return processes_[process->pid] = process;
 }
@@ -110,7 +111,8 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
     };
     options.on_death({process.pid, last != nullptr ? last->tid : 0, own_signal,
                       process.command != 0, process.program.substr(process.program.rfind('/') + 1),
-                      process.parent, how, ends_all || std::ranges::none_of(processes_, stays)});
+                      process.parent, how, ends_all || std::ranges::none_of(processes_, stays),
+                      deeds_of(*this, process)});
   }
   for (const auto& thread : threads_) {
     if (thread->process.get() == &process) end_thread(*thread);
@@ -177,6 +179,8 @@ void Kernel::end_all(std::optional<int> command) {
   }
   for (const auto& [pid, process] : std::map(processes_)) {
     if (!is_meant(process->command)) continue;
+    if (options.on_killed && process->command == 0 && !process->exit_status)
+      options.on_killed(deeds_of(*this, *process));
     processes_.erase(pid);
     while (!process->descriptors.empty()) process->close(process->descriptors.begin()->first);
     process->timers.clear();

@@ -245,6 +245,7 @@ void Scheduler::end_wait(Thread& thread) {
 void Scheduler::finish_call(Thread& thread, int64_t result) {
   end_wait(thread);
   thread.has_polled = is_polling(thread.call_number, result);
+  note_deed(kernel_, thread, result);
   if (thread.mask_after_call) thread.mask = *std::exchange(thread.mask_after_call, std::nullopt);
   if (thread.task) thread.task->registers.rax = static_cast<uint64_t>(result);
   // Addresses and listings can depend on files that the program may never use.

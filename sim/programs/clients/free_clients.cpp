@@ -145,7 +145,8 @@ class FreeClients final : public ProgramClients {
                                fmt::format("client {} {}", client, program.exit_text()) +
                                    program.last_words() + program.advice_if_starting(),
                                {},
-                               program.parting_symptom(), program.parting_end().where});
+                               program.parting_symptom(),
+                               program.parting_end().where});
   }
 
   void judge_history(RunResult& result) {

@@ -363,7 +363,8 @@ class MachineReader : public FieldReader {
                         "is, as in data: \"/var/lib/store\"");
     }
     launch.start = run_of(group + ".run", words(group + ".run", kind.run()), launch);
-    launch.title = printable(kind.has_name() ? kind.name() : program_name_in(launch.start.arguments));
+    launch.title =
+        printable(kind.has_name() ? kind.name() : program_name_in(launch.start.arguments));
     launch.kind = kinds_[number];
     launch.first_start = arguments_in(group + ".first_start", kind.first_start());
     launch.leads_when = filled(group + ".leads_when", kind.leads_when());

@@ -133,7 +133,8 @@ Violation Findings::violation_of(const Finding& finding) const {
   }
   violation.known_as = known_as(finding);
   violation.aliases = aliases_of(finding);
-  if (short_clause_of(finding) != violation.clause) violation.short_clause = short_clause_of(finding);
+  if (short_clause_of(finding) != violation.clause)
+    violation.short_clause = short_clause_of(finding);
   violation.offered_text = text_to_offer(finding);
   return violation;
 }

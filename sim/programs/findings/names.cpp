@@ -12,8 +12,8 @@
 namespace tally::sim {
 namespace {
 
-// Returns true if `text` stands in the fingerprint with this clause, at a place that `fits` accepts.
-// "line 10" is not in "line 105", G0 is no G0-realtime, and TestA is not TestAll.
+// Returns true if `text` stands in the fingerprint with this clause, at a place that `fits`
+// accepts. "line 10" is not in "line 105", G0 is no G0-realtime, and TestA is not TestAll.
 template <class Fits>
 bool has_text_where(Oracle oracle, const std::string& clause, const std::string& text, Fits fits) {
   const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
@@ -38,8 +38,8 @@ size_t fingerprint_size(Oracle oracle, const std::string& clause) {
   return fingerprint(Violation{oracle, clause, {}}).size();
 }
 
-// A line that goes on behind the test's name says how the test fails, and perhaps where. A line with
-// the name alone stands for any failure but a hang.
+// A line that goes on behind the test's name says how the test fails, and perhaps where. A line
+// with the name alone stands for any failure but a hang.
 bool is_known_test(const Finding& finding, const std::string& text) {
   const size_t name_end = fingerprint_size(Oracle::kTest, finding.who);
   const bool is_hang = finding.rule == kTestHangs && finding.former_name.empty();
@@ -77,8 +77,8 @@ bool is_about_answers(Oracle oracle) {
          oracle != Oracle::kClient && oracle != Oracle::kTest;
 }
 
-// For servers, `who` comes last. Stored files then have the first parts of a name, and no whole name
-// is the beginning of another.
+// For servers, `who` comes last. Stored files then have the first parts of a name, and no whole
+// name is the beginning of another.
 std::string clause_of(const Finding& finding) {
   if (finding.who.empty()) return how_and_where(finding);
   if (finding.oracle != Oracle::kTest)
@@ -118,9 +118,10 @@ bool is_known_as(const Finding& finding, const std::string& text) {
 
 std::string text_to_offer(const Finding& finding) {
   const std::string whole = fingerprint(Violation{finding.oracle, clause_of(finding), {}});
-  const std::string cause = finding.oracle == Oracle::kTest
-                                ? whole
-                                : fingerprint(Violation{finding.oracle, how_and_where(finding), {}});
+  const std::string cause =
+      finding.oracle == Oracle::kTest
+          ? whole
+          : fingerprint(Violation{finding.oracle, how_and_where(finding), {}});
   return finding.is_offered && !class_hidden_by(cause) ? whole : "";
 }
 

@@ -14,6 +14,7 @@
 namespace tally::sim {
 namespace {
 
+constexpr int kTrapSignal = 5;  // with which V8 and others end after a failed check
 constexpr int kAbortSignal = 6;
 constexpr int kFaultSignals[] = {4, 7, 8, 11};  // SIGILL, SIGBUS, SIGFPE and SIGSEGV
 
@@ -118,8 +119,8 @@ LogQuote quote_from(const PrintedLines& lines, size_t first) {
 // For a program without a runtime's report, returns the line with which it says why it ends.
 std::optional<size_t> fatal_line(const PrintedLines& lines, VirtualTime at, Ending::Kind kind) {
   // A program may flush or sleep between its message and its end, but nothing delays a signal.
-  const bool may_linger =
-      kind != Ending::Kind::kDefect && !lines.empty() && at - lines.back().at <= kShutdownTime;
+  const bool may_linger = kind != Ending::Kind::kDefect && kind != Ending::Kind::kKilled &&
+                          !lines.empty() && at - lines.back().at <= kShutdownTime;
   size_t begin = begin_of_last_words(lines, at);
   const bool ends_at_once = begin < lines.size();
   if (may_linger && !ends_at_once) begin = lines.size() - std::min<size_t>(lines.size(), 2);
@@ -194,6 +195,12 @@ std::string exit_text_of(const ProgramExit& exit) {
                           : fmt::format("exits with the code {}", exit.code);
 }
 
+bool is_forced(const ProgramExit& exit) {
+  constexpr int kRequests[] = {0, 1, 2,
+                               3, 9, 15};  // none, SIGHUP, SIGINT, SIGQUIT, SIGKILL, SIGTERM
+  return exit.is_out_of_memory || std::ranges::count(kRequests, exit.signal) == 0;
+}
+
 // A report may list thousands of threads behind its message.
 void Endings::Output::push(PrintedLine line) {
   constexpr size_t kLineCountMin = 300;
@@ -218,7 +225,7 @@ void Endings::add(int pid, VirtualTime at, std::string_view bytes) {
   }
 }
 
-Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
+Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool is_violent) {
   Output output = std::move(outputs_[death.pid]);
   outputs_.erase(death.pid);
   if (!output.rest.text.empty()) output.push(output.rest);
@@ -237,7 +244,11 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack) {
     pass_on();
     return end;
   }
-  if (signal == kAbortSignal) end.kind = Ending::Kind::kAbort;
+  if (is_violent) {
+    end.kind = Ending::Kind::kKilled;
+    end.symptom = end.text();
+  }
+  if (signal == kAbortSignal || signal == kTrapSignal) end.kind = Ending::Kind::kAbort;
   if (std::ranges::count(kFaultSignals, signal) > 0) end.kind = Ending::Kind::kDefect;
   if (signal != 0) {
     stack.state = "as it " + end.how;

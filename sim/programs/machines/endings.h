@@ -19,7 +19,8 @@ inline constexpr Duration kShutdownTime = ms(3000);
 
 struct Ending {
   enum class Kind : uint8_t {
-    kExit,    // with any code, or by a signal from outside
+    kExit,    // with any code, or by a signal that asks for it
+    kKilled,  // for lack of memory, or by a signal that nobody has asked for, such as SIGPIPE
     kAbort,   // a panic, a failed assertion or an uncaught exception, with which a program may give
               // up
     kDefect,  // what no program does on purpose, such as SIGSEGV or a nil pointer
@@ -45,12 +46,17 @@ struct Ending {
 // Such as "exits with the code 1".
 std::string exit_text_of(const ProgramExit& exit);
 
+// Returns true unless the process has exited, or has obeyed a signal with which programs are
+// stopped.
+bool is_forced(const ProgramExit& exit);
+
 // Keeps what each process of a machine has printed last.
 class Endings {
  public:
   void add(int pid, VirtualTime at, std::string_view bytes);
-  // `stack` is that of a process with Death::own_signal. REQUIRES: `death` has an exit.
-  Ending classify(const Death& death, VirtualTime at, Stack stack = {});
+  // `stack` is that of a process with Death::own_signal. Only the caller knows whether a forced
+  // end `is_violent`, or as harmless as that of `yes` in a pipeline. REQUIRES: `death` has an exit.
+  Ending classify(const Death& death, VirtualTime at, Stack stack = {}, bool is_violent = false);
 
  private:
   struct Output {

@@ -89,8 +89,9 @@ std::vector<std::string> Errand::causes_of(const ProgramExit& exit) {
   const TestReport report = test_output_->report();
   std::vector<std::string> all;
   for (const FailedTest& test : report.failed) {
-    all.push_back(clause_from(fmt::format("{} {}{}{}", test.name, test.how.empty() ? "fails" : test.how,
-                                          test.place.empty() ? "" : " at ", test.place)));
+    all.push_back(
+        clause_from(fmt::format("{} {}{}{}", test.name, test.how.empty() ? "fails" : test.how,
+                                test.place.empty() ? "" : " at ", test.place)));
   }
   // A shell turns the signal of its command into an exit code.
   constexpr int kSignalCodeMin = 128;

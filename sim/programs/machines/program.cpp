@@ -81,6 +81,7 @@ MachineOptions Program::options(SimDisk* disk) {
   if (number_ < programs_.node_count() && programs_.setup.faults.contains(BUSY))
     chosen.on_busy = [this](const BusyOrder& order) { busy_listener_(order); };
   chosen.on_death = [this](const Death& death) { on_death(death); };
+  chosen.on_killed = [this](const Deeds& deeds) { workers_.remember(deeds); };
   chosen.observer = &recorder_;
   return chosen;
 }
@@ -137,6 +138,7 @@ bool Program::start(const ProgramStart& command) {
   }
   endings_ = {};
   last_crash_.reset();
+  handled_crash_.reset();
   last_line_ = {};
   started_at_ = programs_.now();
   entrypoint_advice_ = launch_.service ? "" : entrypoint_advice(command);

@@ -13,6 +13,7 @@
 #include "sim/programs/machines/log_files.h"
 #include "sim/programs/machines/programs.h"
 #include "sim/programs/machines/recorder.h"
+#include "sim/programs/machines/workers.h"
 
 namespace tally::sim {
 
@@ -100,6 +101,8 @@ class Program {
   void on_file_line(const LogFiles::Line& line);
   void add_to_log(std::string_view line, const OutputWrites& writes, bool is_in_file);
   void on_death(const Death& death);
+  bool is_violent(const Death& death) const;
+  bool is_handled(const Death& death) const;
   VirtualTime end_began_at() const;
 
   Programs& programs_;
@@ -118,6 +121,8 @@ class Program {
   Ending last_ending_;
   std::optional<Ending> last_crash_;
   std::optional<Ending> last_command_crash_;
+  std::optional<Ending> handled_crash_;  // the last one of a script's short command
+  Workers workers_;
   LogFiles log_files_;
   std::pair<std::string, bool> last_line_;  // and whether it was in a file
   ProgramLog log_;

@@ -9,6 +9,22 @@
 
 namespace tally::sim {
 
+// Pipelines end by SIGPIPE, and `timeout` may send any signal, so for such an end the process must
+// be a server. Without memory, no process ends as it should.
+bool Program::is_violent(const Death& death) const {
+  const bool is_asked_for = death.exit->signal == machine_.stop_signal();
+  if (!is_forced(*death.exit) || death.is_of_command ||
+      (is_asked_for && !death.exit->is_out_of_memory))
+    return false;
+  return death.exit->is_out_of_memory || death.ends_program || workers_.is_server(death.deeds);
+}
+
+// Process 1 only reaps. No script means its command to die of a signal.
+bool Program::is_handled(const Death& death) const {
+  return !death.ends_program && death.parent != 1 && death.own_signal == 0 &&
+         death.exit->signal == 0 && workers_.is_short_command(death.deeds);
+}
+
 void Program::on_death(const Death& death) {
   const bool is_of_node = number_ < programs_.node_count() && !death.is_of_command;
   if (death.own_signal != 0 ||
@@ -17,10 +33,13 @@ void Program::on_death(const Death& death) {
   // An Errand says how its command has ended.
   if (!death.exit || (death.is_of_command && death.own_signal == 0)) return;
   const bool needs_stack = death.own_signal != 0;
-  Ending end = endings_.classify(death, programs_.now(),
-                                 needs_stack ? machine_.stack_of(death.tid) : Stack());
+  Ending end =
+      endings_.classify(death, programs_.now(),
+                        needs_stack ? machine_.stack_of(death.tid) : Stack(), is_violent(death));
   end.scene.node = number_;
   for (Stack& stack : end.scene.stacks) stack.machine = to_string(programs_.who(number_));
+
+  if (!death.is_of_command && death.exit->has_failed()) workers_.remember(death.deeds);
 
   const bool is_last = death.ends_program && !death.is_of_command;
   if (is_last) {
@@ -32,7 +51,14 @@ void Program::on_death(const Death& death) {
   if (end.is_crash() && death.is_of_command) last_command_crash_ = end;
   if (end.is_crash() && !death.is_of_command) {
     last_crash_ = end;
+    if (is_handled(death)) {
+      handled_crash_ = end;
+      return programs_.findings.remark("a short command of a script fails: " + end.text());
+    }
     if (crash_listener_ && crash_listener_(end)) return;
+  } else if (is_last && death.exit->has_failed() && crash_listener_ && handled_crash_ &&
+             programs_.now() - handled_crash_->scene.at <= kMoment) {
+    crash_listener_(*handled_crash_);  // the script has not gone on
   }
   if (death.own_signal != 0 ||
       (!is_last && (end.is_crash() || (is_of_node && death.exit->has_failed()))))

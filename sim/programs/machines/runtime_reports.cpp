@@ -73,7 +73,8 @@ MaybeReport rust_report_at(const PrintedLines& lines, size_t at) {
 
 // Adds the frames and causes that follow the first line of `report`.
 void read_java_trace(const PrintedLines& lines, RuntimeReport& report) {
-  for (size_t next = report.end_line; next < report.end_line + 3; ++next) {  // a message may have more lines
+  for (size_t next = report.end_line; next < report.end_line + 3;
+       ++next) {  // a message may have more lines
     const std::string line = line_at(lines, next);
     if (line.starts_with("Exception in thread")) break;
     if (line.starts_with("Caused by: ")) {

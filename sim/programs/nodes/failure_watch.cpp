@@ -143,7 +143,8 @@ void FailureWatch::report_exit(const std::string& when, const std::string& rule,
                   .message = fmt::format("{} {}, {}", name_, program_.exit_text(), when) +
                              program_.last_words(),
                   .symptom = exit_symptom(end, program_.symptom()),
- .where = end.where, .who = program_.launch().title,
+                  .where = end.where,
+                  .who = program_.launch().title,
                   .scene = end.scene};
   if (!end.message.empty() && program_.has_earlier_error(end)) {
     finding.former_clauses = {short_clause_of(finding)};

@@ -206,8 +206,10 @@ void ServiceRole::begin_command(const TemplateCommand& command, Duration limit, 
   programs_.say(number(), "starts " + command.name);
   commands_.emplace_back(
       std::piecewise_construct, std::tuple(std::move(on_end)),
-      std::forward_as_tuple(programs_, program_, command.start,
-                            Errand::Rules{.name = command.name, .attempt_max = limit, .is_repeated = false, .is_test = true}));
+      std::forward_as_tuple(
+          programs_, program_, command.start,
+          Errand::Rules{
+              .name = command.name, .attempt_max = limit, .is_repeated = false, .is_test = true}));
 }
 
 void ServiceRole::kill_commands() {

@@ -82,9 +82,9 @@ std::string TestRole::why_late() const {
   std::string text = fmt::format("the program still runs after {} ms",
                                  with_commas((programs_.now() - programs_.calm_until()) / ms(1)));
   if (calm_ == nullptr || calm_->is_cut_short) return text;
-  return text + fmt::format(
-                    ", although it takes {} ms without faults (--set duration_ms=N adds time)",
-                    with_commas(calm_->length / ms(1)));
+  return text +
+         fmt::format(", although it takes {} ms without faults (--set duration_ms=N adds time)",
+                     with_commas(calm_->length / ms(1)));
 }
 
 bool TestRole::fails_without_faults(const Finding& finding) const {

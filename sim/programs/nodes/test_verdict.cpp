@@ -50,8 +50,8 @@ std::optional<Finding> finding_of_end(const TestReport& report, const TestEnd& e
   const std::string how = exit_text_of(*end.exit);
   const bool is_sudden =
       end.exit->signal != 0 || !report.running.empty() || (report.is_cut_short && cause.is_crash());
-  const bool is_unexplained = end.exit->has_failed() ? report.failed.empty() || is_sudden
-                                                     : report.lacks_last_line;
+  const bool is_unexplained =
+      end.exit->has_failed() ? report.failed.empty() || is_sudden : report.lacks_last_line;
   const bool is_blamed = std::ranges::any_of(
       report.failed, [&](const FailedTest& test) { return explains_end(test, report, cause); });
   Finding finding{.oracle = Oracle::kTest, .scene = cause.scene};
