@@ -47,6 +47,7 @@ struct TestReport {
   // name is "a test" if the runner only counts its retries.
   std::vector<FailedTest> retried = {};
   // A runner has opened, and its last line has not come. It may still have exited with the code 0.
+  // This also holds after a crash or a hang, which the other fields may explain already.
   bool lacks_last_line = false;
 };
 

@@ -4,7 +4,11 @@
 
 #include <gtest/gtest.h>
 
+#include <filesystem>
+#include <fstream>
 #include <sstream>
+
+#include "tests/surroundings.h"
 
 namespace tally::sim {
 namespace {
@@ -37,6 +41,234 @@ void expect_test_reports(const std::vector<std::pair<std::string, std::string>>&
   }
 }
 
+// Returns a text such as "Go: 1 passed, no last line; failed TestA at a.go:3 (crashes)".
+std::string receipt_of(const std::string& output) {
+  const TestReport report = read_runner_output(output);
+  std::string text = report.runner.empty() ? "no runner" : report.runner;
+  text += ": " + std::to_string(report.passed_count) + " passed";
+  if (report.skipped_count > 0) text += ", " + std::to_string(report.skipped_count) + " skipped";
+  if (report.is_empty) text += ", empty";
+  if (report.lacks_last_line) text += ", no last line";
+  if (!report.running.empty()) text += ", in " + report.running;
+  for (const std::vector<FailedTest>* tests : {&report.failed, &report.retried}) {
+    for (const FailedTest& test : *tests) {
+      text += (tests == &report.failed ? "; failed " : "; retried ") + test.name;
+      if (!test.place.empty()) text += " at " + test.place;
+      if (!test.how.empty()) text += " (" + test.how + ")";
+    }
+  }
+  return text;
+}
+
+void expect_receipts(const std::vector<std::pair<std::string, std::string>>& rows) {
+  for (const auto& [output, expected] : rows) EXPECT_EQ(receipt_of(output), expected) << output;
+}
+
+struct Capture {
+  std::string title;
+  std::string receipt;
+  std::string output = {};
+};
+
+// The files in runner_outputs/ hold what real runners have printed, without colours, and with short
+// stack traces. A case has the line "@@@ SUITE: COMMAND", the line "@@> RECEIPT", and its output.
+std::vector<Capture> real_captures() {
+  std::vector<Capture> captures;
+  for (const auto& entry :
+       std::filesystem::directory_iterator(source_path("tests/sim/programs/runner_outputs"))) {
+    std::ifstream file(entry.path());
+    std::string line;
+    std::getline(file, line);  // names the runner's versions
+    while (std::getline(file, line)) {
+      if (line.starts_with("@@@ ")) {
+        captures.push_back({.title = entry.path().stem().string() + line.substr(3), .receipt = ""});
+      } else if (line.starts_with("@@> ")) {
+        captures.back().receipt = line.substr(4);
+      } else {
+        captures.back().output += line + "\n";
+      }
+    }
+  }
+  return captures;
+}
+
+TEST(TestOutput, ReadsRealRunners) {
+  const std::vector<Capture> captures = real_captures();
+  ASSERT_GT(captures.size(), 80u);
+  for (const Capture& one : captures) EXPECT_EQ(receipt_of(one.output), one.receipt) << one.title;
+}
+
+TEST(TestOutput, AddsUpAnyTwoRunnersThatPass) {
+  std::vector<Capture> passes = real_captures();
+  std::erase_if(passes,
+                [](const Capture& one) { return one.title.find(" pass:") == one.title.npos; });
+  for (const Capture& first : passes) {
+    for (const Capture& second : passes) {
+      SCOPED_TRACE(first.title + ", then " + second.title);
+      const TestReport one = read_runner_output(first.output);
+      const TestReport other = read_runner_output(second.output);
+      const TestReport both = read_runner_output(first.output + second.output);
+      EXPECT_EQ(both.passed_count, one.passed_count + other.passed_count);
+      EXPECT_EQ(both.skipped_count, one.skipped_count + other.skipped_count);
+      EXPECT_FALSE(both.lacks_last_line);
+      EXPECT_EQ(both.broken_plan, "");
+    }
+  }
+}
+
+TEST(TestOutput, IgnoresAnyOtherRunnerInsideATest) {
+  struct Outer {
+    std::string runner, start, end;
+  };
+  const std::vector<Outer> outers = {
+      {"ctest", "Test project /a\nStart 1: a\n", "100% tests passed out of 1"},
+      {"Go", "=== RUN   TestOuter\n", "--- PASS: TestOuter (0.00s)\nPASS"},
+      {"googletest", "[==========] Running 1 test\n[ RUN      ] A.B\n",
+       "[       OK ] A.B (0 ms)\n[==========] 1 test from 1 test suite ran."},
+      {"JUnit", "JUnit version 4.13.2\n.\n", "Time: 0.1\nOK (1 test)"},
+      {"Maven", "-----\n T E S T S\n",
+       "Results:\nTests run: 1, Failures: 0, Errors: 0, Skipped: 0"},
+      {"mocha", "\n\n  a\n    ✔ b\n", "  1 passing (1ms)"},
+      {"pytest", "=== test session starts ===\n", "=== 1 passed in 0.01s ==="},
+      {"Rust", "\nrunning 1 test\n", "test result: ok. 1 passed; 0 failed; 0 ignored"},
+      {"TAP", "TAP version 13\n", "ok 1 - a\n1..1"},
+      {"unittest", "test_a (a.B.test_a) ... \n", "ok\nRan 1 test in 0.1s\n\nOK"},
+  };
+  for (const Capture& inner : real_captures()) {
+    for (const Outer& outer : outers) {
+      if (inner.receipt.starts_with(outer.runner) || inner.receipt.starts_with("no runner") ||
+          (outer.runner == "TAP" && inner.output.find("ok 1") != inner.output.npos)) {
+        continue;
+      }
+      EXPECT_EQ(receipt_of(outer.start + inner.output + outer.end), outer.runner + ": 1 passed")
+          << inner.title;
+    }
+  }
+}
+
+TEST(TestOutput, TellsAChildOfTheSameRunnerFromItsParent) {
+  expect_receipts({
+      {"=== RUN   TestA\n=== RUN   TestB\n--- FAIL: TestB (0.00s)\nFAIL\n"
+       "--- PASS: TestA (0.00s)\nPASS",
+       "Go: 1 passed"},
+      {"=== RUN   TestA\n=== PAUSE TestA\n=== CONT  TestA\n=== RUN   TestHelper\n"
+       "--- PASS: TestA (0.00s)\nPASS",
+       "Go: 1 passed"},
+      // Before Go 1.20, a paused test that logs is said to continue.
+      {"=== RUN   TestA\n=== PAUSE TestA\n=== CONT  TestA\n=== RUN   TestB\n"
+       "--- FAIL: TestB (0.00s)\n--- PASS: TestA (0.00s)\nFAIL",
+       "Go: 1 passed; failed TestB"},
+      {"[==========] Running 1 test\n[ RUN      ] A.B\n"
+       "[==========] Running 1 test\n[ RUN      ] C.D\nc.cc:1: Failure\n[  FAILED  ] C.D\n"
+       "[==========] 1 test ran.\n[  FAILED  ] C.D\n"
+       "[       OK ] A.B\n[==========] 1 test ran.",
+       "googletest: 1 passed"},
+      {"=== test session starts ===\na.py::test_a === test session starts ===\n"
+       "b.py::test_b FAILED\n=== 1 failed in 0.01s ===\nPASSED\n=== 1 passed in 0.02s ===",
+       "pytest: 1 passed"},
+      {"\nrunning 2 tests\n\nrunning 1 test\ntest c ... FAILED\n"
+       "test result: FAILED. 0 passed; 1 failed\ntest result: ok. 2 passed; 0 failed",
+       "Rust: 2 passed"},
+      {"Test project /a\nStart 1: a\n1/1 Test #1: a ....***Failed\n"
+       "Test project /b\nStart 1: b\n1/1 Test #1: b ....***Failed\n"
+       "0% tests passed, 1 tests failed out of 1\nThe following tests FAILED:\n1 - b (Failed)\n"
+       "0% tests passed, 1 tests failed out of 1",
+       "ctest: 0 passed; failed a"},
+  });
+}
+
+TEST(TestOutput, ALaterRunnerDoesNotEndOneThatHasBrokenOff) {
+  expect_receipts({
+      {"=== RUN   TestA\n=== RUN   TestB\n--- PASS: TestB (0.00s)\nPASS",
+       "Go: 0 passed, no last line, in TestA"},
+      {"\nrunning 1 test\n   Doc-tests a\n\nrunning 1 test\ntest b ... ok\n"
+       "test result: ok. 1 passed; 0 failed",
+       "Rust: 1 passed, no last line"},
+      {"=== test session starts ===\n=== test session starts ===\n=== 1 passed in 0.01s ===",
+       "pytest: 0 passed, no last line"},
+      {"ok 1 - a\n1 passed in 0.01s", "TAP: 1 passed, no last line"},
+      {std::string(72, '.') + " [ 40%]", "pytest: 0 passed, no last line"},
+  });
+}
+
+TEST(TestOutput, LeavesUncountedPassesToTheExitCode) {
+  expect_receipts({
+      {"ok  \ta\t0.1s\n1 skipped in 0.01s", "no runner: 0 passed, 1 skipped"},
+      {std::string(72, '.') + " [ 90%]\n..   [100%]", "no runner: 0 passed"},
+      {"=== test session starts ===\n=== 3 tests collected in 0.01s ===", "no runner: 0 passed"},
+      {"PASS a.js\nPASS b.js", "no runner: 0 passed"},
+      // A skipped class counts as skipped, but not as run.
+      {"s.\nRan 1 test in 0.1s\n\nOK (skipped=1)", "unittest: 1 passed, 1 skipped"},
+  });
+}
+
+TEST(TestOutput, ReadsAbridgedAndImitatedOutput) {
+  expect_receipts({
+      {"[ RUN      ] A.B\n[       OK ] A.B (1 ms)", "googletest: 1 passed"},
+      {"[==========] a: Running 1 test(s).\n[ RUN      ] a\n[  FAILED  ] a\n"
+       "[==========] a: 1 test(s) run.",
+       "googletest: 0 passed; failed a"},
+      {"50% tests passed, 1 tests failed out of 2\n\n"
+       "The following tests FAILED:\n\t  1 - save (Failed)",
+       "ctest: 1 passed; failed save"},
+      {"100% tests passed, 0 tests failed out of 2", "ctest: 2 passed"},
+      {"=== short test summary info ===\nFAILED a.py::b - x\n=== 1 failed, 2 passed in 0.10s ===",
+       "pytest: 2 passed; failed a.py::b"},
+      {"\n\n  a\n    1) b\n\n\n  0 passing (9ms)\n  1 failing\n\n"
+       "  1) a\n       b:\n     Error: no\n      at Context.<anonymous> (a.js:10:9)",
+       "mocha: 0 passed; failed a b at a.js:10"},
+      {"running 1 test\ntest a ... ignored\n\ntest result: ok. 0 passed; 0 failed; 1 ignored",
+       "Rust: 0 passed, 1 skipped"},
+      // Surefire 3
+      {"[INFO] -----\n[INFO]  T E S T S\n[INFO] Running a.B\n"
+       "[ERROR] Tests run: 2, Failures: 2, Errors: 0, Time elapsed: 1 s <<< FAILURE! -- in a.B\n"
+       "[ERROR] a.B.c(int)[1] -- Time elapsed: 0 s <<< FAILURE!\nError\n\tat a.B.c(B.java:3)\n\n"
+       "[ERROR] a.B.d -- Time elapsed: 0 s <<< FAILURE!\nError\n\tat a.B.d(B.java:4)\n\n"
+       "[INFO] Results:\n[WARNING] Flakes:\n[WARNING] a.B.d\n[ERROR]   Run 1: B.d:4 no\nmore\n"
+       "[INFO]   Run 2: PASS\n[ERROR] Tests run: 2, Failures: 1, Errors: 0, Skipped: 0, Flakes: 1",
+       "Maven: 1 passed; failed a.B#c(int)[1] at B.java:3; retried a.B#d at B.java:4"},
+  });
+}
+
+TEST(TestOutput, NoLogLineOpensARunner) {
+  for (const char* log : {"PASS\nFAIL\nOK\nok",
+                          "ok 1\nok 2",
+                          "running 3 tests\ndone",
+                          "=== RUN   backup",
+                          "--- FAIL: disk (3s)",
+                          "=== ERRORS ===\nnone",
+                          "[==========] 100%",
+                          "....... [ 50%]",
+                          "Starting test server at port 80\n[ok]: up",
+                          "Test project /a\nTotal Tests: 2",
+                          "Start 1: load",
+                          "connect (db.local) ... ok",
+                          "Loading ... ok",
+                          "  setup\n    ✔ done",
+                          "\n\n  Steps\n    1) load",
+                          "Ran 3 tests.",
+                          "3 skipped in 2s",
+                          "Tests: 3 total",
+                          "Failures (2):\n  disk: full",
+                          "T E S T S",
+                          "[INFO] BUILD SUCCESS",
+                          "Result: PASS"}) {
+    EXPECT_EQ(receipt_of(log), "no runner: 0 passed") << log;
+  }
+}
+
+TEST(TestOutput, CountsEachTestOfALargeSuite) {
+  std::string go = "=== RUN   TestA\n", verdicts = "--- FAIL: TestA (1.00s)\n";
+  for (int i = 0; i < 50'000; ++i) {
+    const std::string name = "TestA/" + std::to_string(i);
+    go += "=== RUN   " + name + "\n";
+    verdicts += "    --- PASS: " + name + " (0.00s)\n";
+  }
+  go += "=== RUN   TestA/last\n    a_test.go:7: no\n    logger.go:9: closing\n";
+  EXPECT_EQ(receipt_of(go + verdicts + "    --- FAIL: TestA/last (0.00s)\nFAIL"),
+            "Go: 50000 passed; failed TestA/last at a_test.go:7");
+}
+
 TEST(TestOutput, ReadsGo) {
   expect_test_reports({
       {"--- FAIL: TestA (0.00s)\n"
@@ -49,6 +281,8 @@ TEST(TestOutput, ReadsGo) {
       {"=== RUN   TestA\n"
        "=== PAUSE TestA\n"
        "=== RUN   TestB\n"
+       "=== PAUSE TestB\n"
+       "=== CONT  TestB\n"
        "=== CONT  TestA\n"
        "    a.go:4: one\n"
        "=== NAME  TestB\n"
@@ -242,7 +476,8 @@ TEST(TestOutput, ChecksTapPlans) {
       {"TAP version 13\nok 1", "[tap]it has run 1 test, and printed no plan"},
       {"1..2\nBail out!  no port", "[cut][tap]it has bailed out: no port"},
       {"not ok 1 - a", "<a>[tap]it has run 1 test, and printed no plan"},
-      {"1..0 # SKIP", "[empty][tap]"},
+      {"1..0", "[empty][tap]"},
+      {"1..0 # SKIP", "[tap]"},
       {"1..2\nok\nok", "[tap]"},
       {"1..1\nok 1\nok 1\n1..1", "[tap]"},
       {"1..1\nok then\nok 1\nok 200 from the server\nok", "[tap]"},
@@ -276,11 +511,11 @@ TEST(TestOutput, DatesAFailureByItsFirstSign) {
 TEST(TestOutput, BoundsAndEscapesWhatItKeeps) {
   std::string text = "not ok 1 - \x1b\xff\n";
   for (int i = 0; i < 20; ++i) text += "#" + std::string(100'000, 'x') + "\n";
-  for (int i = 0; i < 1100; ++i) text += "--- FAIL: Test" + std::to_string(i) + " (0.00s)\n";
+  for (int i = 0; i < 1100; ++i) text += "not ok " + std::to_string(i + 2) + "\n";
   const TestReport report = read_runner_output(text);
   ASSERT_EQ(report.failed.size(), 1000u);
   EXPECT_EQ(report.failed[0].name, "\\x1b\\xff");
-  EXPECT_EQ(report.failed[0].reason, std::vector(8, std::string(999, 'x')));
+  EXPECT_EQ(report.failed[0].reason, std::vector(8, std::string(1000, 'x')));
 }
 
 }  // namespace
