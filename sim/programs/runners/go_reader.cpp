@@ -187,7 +187,7 @@ class GoReader : public RunnerReader {
       panic_.is_paused = true;
     } else if (panic_.has_stack) {
       // A frame looks like "example.org/raft.TestVote.func1(0x0)".
-      panic_.function = line;
+      panic_.function = line.substr(0, kKeptBytesMax);
       if (panic_.is_paused || !panic_.test.empty()) return;
       std::string_view function = after(after_last(line, "/"), ".");
       function = function.substr(0, function.find_first_of(".( "));

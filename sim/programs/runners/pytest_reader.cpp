@@ -45,7 +45,7 @@ class PytestReader : public RunnerReader {
     TestList sections = sections_;
     for (const FailedTest& listed : results.failed.all()) {
       std::string title(has(listed.name, "::") ? after(listed.name, "::") : listed.name);
-      while (has(before(title, "["), "::")) title.replace(title.find("::"), 2, ".");
+      while (has(before(title, "["), "::")) title.replace(title.find("::"), 2, 1, '.');
       FailedTest& test = results.fail(listed.name);
       FailedTest section = sections.take(title);
       if (!section.reason.empty()) test.reason = std::move(section.reason);
