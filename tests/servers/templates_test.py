@@ -118,6 +118,19 @@ class TemplateTest(ProjectTest):
         self.assertIn("1 test command never finished (main/anytime_b)", text)
         self.assertIn("first_a is left out, because it is in no subdirectory", text)
 
+    def test_a_command_is_named_by_its_test_or_its_exception(self):
+        trace = "Traceback (most recent call last):\n  File \"/a.py\", line %d, in <module>\n" \
+                "AssertionError"
+        summary = "=== test session starts ===\n=== short test summary info ===\n" \
+                  "FAILED a.py::test_pay - no\n=== 1 failed in 0.10s ==="
+        for script, name in ((f"echo '{trace % 11}'; exit 1", "AssertionError: line 11: in <module>"),
+                             (f"echo '{summary}'; exit 1", "a.py::test_pay fails"),
+                             ("kill -SEGV $$", "bash dies of the signal 11")):
+            self.harness({"a/parallel_driver_a": "ask PING", "a/finally_a": script})
+            outcome = self.outcome()
+            self.assertIn(f"client: a test command fails: finally_a: {name}", outcome)
+            self.assertTrue(outcome.endswith(": on driver"), outcome)
+
     def test_a_driver_may_end_long_after_healing(self):
         self.harness({"main/singleton_driver_a": "ask ping; sleep 100"})
         self.assertIn("main/singleton_driver_a succeeds", self.seed(1))

@@ -92,7 +92,7 @@ TEST(Packing, AResultKeepsItsVerdictAndTheRequestsThatItNames) {
   sent.remarks = {{"one", 1}, {"two", 2}};
   const sim::RunResult got = unpack_result(packed(sent));
   EXPECT_EQ(fingerprint(got), "reads: a clause");
-  EXPECT_EQ(got.violation->message, sent.violation->message);
+  EXPECT_EQ(got.violation->message.text(), sent.violation->message.text());
   ASSERT_EQ(involved_requests(got).size(), 1U);
   EXPECT_EQ(involved_requests(got)[0].invoke_ns, sent.history[0].invoke_ns);
   EXPECT_EQ(involved_requests(got)[0].return_ns, sent.history[0].return_ns);

@@ -69,7 +69,7 @@ TEST_P(EveryDiskCall, ANodeRecoversFromACrashAtThisPoint) {
     ++count;
     ASSERT_EQ(result.verdict, RunResult::Verdict::kOk)
         << GetParam() << " " << ordinal << ": "
-        << (result.violation ? result.violation->message : result.reason);
+        << (result.violation ? result.violation->message.text() : result.reason);
   }
   RecordProperty("crash_points", static_cast<int>(count));
   fmt::print("{}: {} crash points\n", GetParam(), count);

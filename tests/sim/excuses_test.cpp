@@ -25,7 +25,7 @@ RunSpec spec_of(const std::string& text, uint64_t seed = 1) {
 
 RunResult run_text(const std::string& text, uint64_t seed = 1) {
   RunResult result = run(spec_of(text, seed));
-  EXPECT_FALSE(result.violation) << result.violation->message;
+  EXPECT_FALSE(result.violation) << result.violation->message.text();
   return result;
 }
 

@@ -60,7 +60,8 @@ TEST_F(BlameTest, NamesTheIncrementThatWasExecutedTwice) {
   const Violation violation = judge();
   EXPECT_EQ(violation.oracle, Oracle::kExactlyOnce);
   EXPECT_THAT(violation.operations, testing::ElementsAre(3));
-  EXPECT_THAT(violation.message, testing::HasSubstr("executed twice, in entry 3 and entry 4"));
+  EXPECT_THAT(violation.message.text(),
+              testing::HasSubstr("executed twice, in entry 3 and entry 4"));
 }
 
 TEST_F(BlameTest, NamesTheDeniedIncrementThatWasExecuted) {

@@ -221,7 +221,7 @@ TEST_F(ForeignSystem, ALeaderNeedNotAppendAnEntryByItself) {
   EXPECT_EQ(verdict(with_last_term(1), silent), "ok");
   EXPECT_THAT(story(), HasSubstr("from n1: Ping -> no effect"));
   EXPECT_EQ(verdict(with_last_term(2), silent), "the healed nodes do not reach the same state");
-  EXPECT_THAT(result_.violation->message,
+  EXPECT_THAT(result_.violation->message.text(),
               testing::ContainsRegex("n3 has committed up to 1 and applied up to 0; its last "
                                      "message came from n1 at .* ms .Ping."));
 }
@@ -247,7 +247,7 @@ TEST_F(ForeignSystem, AStatusBeforeItsSyncGetsAHintAndCanBeMarked) {
   const std::string crash =
       "fault { kind: CRASH trigger { at_ms: 550 } target { node: 3 } duration_ms: 9 }";
   EXPECT_EQ(verdict(act(false), crash), "two leaders in one term");
-  EXPECT_THAT(result_.violation->message, HasSubstr("is_status_tentative()"));
+  EXPECT_THAT(result_.violation->message.text(), HasSubstr("is_status_tentative()"));
   EXPECT_EQ(verdict(act(true), crash), "ok");
 }
 
@@ -293,7 +293,7 @@ TEST_F(ForeignSystem, ASystemCanBringItsOwnRules) {
   EXPECT_EQ(verdict_with_bug([](Puppet& node) { node.env.violate("my rule", "details"); }),
             "my rule");
   EXPECT_EQ(result_.violation->oracle, Oracle::kSystem);
-  EXPECT_EQ(result_.violation->message, "n3: details");
+  EXPECT_EQ(result_.violation->message.text(), "n3: details");
 }
 
 TEST_F(ForeignSystem, ClientsRepeatAnIncrementOnlyIfItWasNotApplied) {

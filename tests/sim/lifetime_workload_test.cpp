@@ -24,7 +24,7 @@ TEST(LifetimeWorkload, AgreesWithTheCountersInSimulatedClusters) {
                             {"raft.feature_level=2", "workload.lifetime_percent=90"}, spec),
               "");
     const RunResult result = run(spec);
-    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message.text();
     answered += result.ops.ok - std::min<uint64_t>(result.ops.ok, result.history.size());
   }
   EXPECT_GT(answered, 500u);
@@ -67,7 +67,7 @@ class LifetimeJudge : public ::testing::Test {
   std::string violation() {
     RunResult result;
     workload_.judge(nullptr, oracles_, result);
-    return oracles_.violation() ? oracles_.violation()->message : "";
+    return oracles_.violation() ? oracles_.violation()->message.text() : "";
   }
 
   std::string set_;

@@ -140,7 +140,7 @@ TEST_P(OtherStateMachines, WorkInSimulatedClusters) {
     RunSpec spec;
     ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {GetParam()}, spec), "");
     const RunResult result = run(spec);
-    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message.text();
     answered += result.ops.ok;
     refused += result.ops.rejected;
   }
@@ -158,7 +158,7 @@ TEST(OtherStateMachine, FrequentSnapshotsDoNotUseUpTheEventBudget) {
   RunSpec spec;
   ASSERT_EQ(make_run_spec(swarm_scenario(), kSeed, {"workload.records=true"}, spec), "");
   const RunResult result = run(spec);
-  EXPECT_FALSE(result.violation) << result.violation->message;
+  EXPECT_FALSE(result.violation) << result.violation->message.text();
 }
 
 }  // namespace

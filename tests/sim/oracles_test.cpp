@@ -258,7 +258,7 @@ class OraclesTest : public ::testing::Test {
 
   void expect_no_violation() {
     EXPECT_FALSE(oracles_.violation().has_value())
-        << fingerprint(*oracles_.violation()) << ": " << oracles_.violation()->message;
+        << fingerprint(*oracles_.violation()) << ": " << oracles_.violation()->message.text();
   }
   void expect_violation(const std::string& oracle, const std::string& clause) {
     ASSERT_TRUE(oracles_.violation().has_value()) << "nothing fired; wanted " << clause;

@@ -61,7 +61,7 @@ RunResult run_scenario(const Scenario& scenario, uint64_t seed) {
 
 std::string describe_result(const RunResult& result) {
   if (!result.violation) return to_string(result.verdict) + " " + result.reason;
-  return std::string(name_of(result.violation->oracle)) + ": " + result.violation->message;
+  return std::string(name_of(result.violation->oracle)) + ": " + result.violation->message.text();
 }
 
 bool expects_violation(const Scenario& scenario) {
@@ -499,7 +499,7 @@ TEST(ScenarioText, MaximumTimeValuesRunWithoutAViolation) {
   RunSpec spec;
   ASSERT_EQ(make_run_spec(scenario, 1, {}, spec), "");
   const RunResult result = run(spec);
-  EXPECT_FALSE(result.violation) << result.violation->message;
+  EXPECT_FALSE(result.violation) << result.violation->message.text();
 }
 
 TEST(ScenarioText, InvalidSettingsAreReportedWithLineAndColumn) {
@@ -653,8 +653,8 @@ void expect_unmet(const std::string& text, const std::string& error_part) {
   const RunResult result = run_scenario_text(text);
   ASSERT_EQ(result.verdict, RunVerdict::kViolation) << text;
   EXPECT_EQ(result.violation->oracle, Oracle::kExpectation);
-  EXPECT_NE(result.violation->message.find(error_part), std::string::npos)
-      << result.violation->message;
+  EXPECT_NE(result.violation->message.text().find(error_part), std::string::npos)
+      << result.violation->message.text();
 }
 
 TEST(Expectations, ARunPassesIfItMeetsAllExpectations) {

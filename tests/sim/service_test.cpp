@@ -25,7 +25,7 @@ RunResult passing_run(const std::string& text) {
   RunSpec spec;
   EXPECT_EQ(make_run_spec(scenario, 1, {}, spec), "");
   RunResult result = run(spec);
-  EXPECT_FALSE(result.violation) << result.violation->message;
+  EXPECT_FALSE(result.violation) << result.violation->message.text();
   return result;
 }
 

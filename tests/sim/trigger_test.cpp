@@ -53,7 +53,7 @@ TracedRun run_and_trace(const std::string& text, uint64_t seed = 1) {
   spec.trace = [&](const TraceLine& line) { traced.lines.push_back(to_string(line)); };
   traced.result = run(spec);
   EXPECT_NE(traced.result.verdict, RunResult::Verdict::kViolation)
-      << traced.result.violation->message;
+      << traced.result.violation->message.text();
   return traced;
 }
 

@@ -107,7 +107,7 @@ uint64_t note_count(const RunResult& result, NoteKind kind) {
 
 std::string describe_result(const RunResult& result) {
   if (!result.violation) return to_string(result.verdict) + " " + result.reason;
-  return std::string(name_of(result.violation->oracle)) + ": " + result.violation->message;
+  return std::string(name_of(result.violation->oracle)) + ": " + result.violation->message.text();
 }
 
 void expect_ok(const RunResult& result) {

@@ -15,9 +15,10 @@ namespace {
 
 // Every shell has these, and no suite has a switch among them. The simulator sets some itself.
 bool is_usual(std::string_view name) {
-  constexpr std::string_view kNames[] = {
-      "_",    "COLORTERM", "EDITOR", "HOME", "HOSTNAME", "LANG",  "LOGNAME", "LS_COLORS", "MAIL",
-      "NO_COLOR", "OLDPWD", "PAGER", "PATH", "PWD",      "SHELL", "SHLVL",   "TERM",      "USER"};
+  constexpr std::string_view kNames[] = {"_",      "COLORTERM", "EDITOR",    "HOME", "HOSTNAME",
+                                         "LANG",   "LOGNAME",   "LS_COLORS", "MAIL", "NO_COLOR",
+                                         "OLDPWD", "PAGER",     "PATH",      "PWD",  "SHELL",
+                                         "SHLVL",  "TERM",      "USER"};
   constexpr std::string_view kBeginnings[] = {"BASH_FUNC_", "LC_", "LESS", "SSH_", "TMUX", "XDG_"};
   return std::ranges::count(kNames, name) > 0 ||
          std::ranges::any_of(kBeginnings, [&](auto one) { return name.starts_with(one); });
@@ -40,8 +41,8 @@ std::string dropped_variables_row(const sim::Subject& subject, const sim::TestRu
   }
   for (const std::string& given : command->environment()) names.erase(name_in(given));
   if (names.empty()) return {};
-  return labelled("note", fmt::format("the test skips without these variables of yours, which "
-                                      "--env NAME would pass: {}",
+  return labelled("note", fmt::format("tests were skipped. These variables of yours were dropped, "
+                                      "and --env NAME passes one: {}",
                                       fmt::join(names, ", ")));
 }
 

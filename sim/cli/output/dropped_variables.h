@@ -1,4 +1,5 @@
-// A test gets none of its user's variables unless it is given them, and many suites then skip tests.
+// A test gets none of its user's variables unless it is given them, and many suites then skip
+// tests.
 #pragma once
 
 #include <string>

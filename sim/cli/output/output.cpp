@@ -8,6 +8,7 @@
 #include <system_error>
 
 #include "core/text.h"
+#include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/wording.h"
 #include "sim/explain/activity.h"
@@ -242,6 +243,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
   }
   text += labelled("tested", tested);
   text += wording.checked(result) + excuse_rows(result) + remark_rows(result.remarks) +
+          dropped_variables_row(subject, result.test ? &*result.test : nullptr) +
           advice_text(result, subject, flags);
   text += labelled_command("replay", run_command_line(result.seed, flags));
   text +=

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "core/text.h"
+#include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/sweep_progress.h"
@@ -21,13 +22,14 @@ namespace tally::tools {
 namespace {
 
 constexpr std::string_view kNotRepeated =
-    " [not repeated: the sweep has ended before a second run could confirm this violation]";
+    "[not repeated: the sweep has ended before a second run could confirm this violation]";
 constexpr std::string_view kNotTriedOnMildDisk =
-    " [may need disk.harsh: the sweep has ended before the run without it]";
+    "[may need disk.harsh: the sweep has ended before the run without it]";
 
 sim::RunResult with_caveat(sim::RunResult result, std::string_view caveat) {
-  result.violation->message += caveat;
-  for (sim::Violation& other : result.also) other.message += caveat;
+  const auto line = sim::FailureText::sentence(std::string(caveat), "");
+  result.violation->message += line;
+  for (sim::Violation& other : result.also) other.message += line;
   return result;
 }
 
@@ -121,6 +123,7 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
             : "Check the commands, the ports and the model in the cluster file, and the "
               "answers of its clients. If they are right, the servers have a bug that needs no "
               "fault.\n";
+    help += dropped_variables_row(spec.subject, result.test ? &*result.test : nullptr);
   }
   // Some harnesses fail an assertion on purpose.
   const std::string offer = result.violates(sim::Oracle::kAssertion) && !spec.subject.source.command

@@ -15,6 +15,7 @@
 #include <optional>
 
 #include "core/text.h"
+#include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/sweep_progress.h"
@@ -71,7 +72,7 @@ class Sweep {
     }
     options_.subject.calm_test = trial_.calm_test;
     if (trial_.calm_test) record_.fail_without_faults = trial_.calm_test->failed;
-    say(opening_text());
+    say(opening_text() + dropped_variables_row(options_.subject, trial_.calm_test.get()));
     const WorkerHooks hooks{[&](const RunResult& result) { add_result(result); },
                             [&](const RunResult& result) { add_cut_result(result); },
                             [&] { return should_stop(); }, [&] { return is_out_of_time(); },

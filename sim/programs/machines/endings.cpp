@@ -60,7 +60,7 @@ constexpr std::string_view kDefects[] = {"panic: runtime error",
                                          "double free",
                                          "stack smashing"};
 
-constexpr std::string_view kDiskErrors[] = {
+constexpr std::string_view kDiskErrorWords[] = {
     "no space left", "input/output error", "i/o error",   "enospc",
     "eio:",          "disk full",          "disk is full"};
 
@@ -274,7 +274,7 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool i
     const bool is_reason =
         one.at >= end.began_at ||
         (!end.is_crash() && at - one.at <= kShutdownTime && is_error_line(one.text));
-    return is_reason && has_any(one.text, kDiskErrors);
+    return is_reason && has_any(one.text, kDiskErrorWords);
   });
   const auto names_defect = [](const std::string& one) { return has_any(one, kDefects); };
   if (end.is_crash() && std::ranges::any_of(end.message, names_defect))

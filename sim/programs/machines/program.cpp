@@ -103,7 +103,10 @@ void Program::on_line(int descriptor, std::string_view line, const OutputWrites&
 }
 
 void Program::on_text(const TextUse& use) {
-  if (use.kind == TextUse::Kind::kPrint) return endings_.add(use.pid, programs_.now(), use.bytes);
+  if (use.kind == TextUse::Kind::kPrint) {
+    ++print_count_;
+    return endings_.add(use.pid, programs_.now(), use.bytes);
+  }
   if (!file_listener_) return;
   for (const LogFiles::Line& line : log_files_.take(use, recorder_)) {
     if (!use.is_printed && line.text != last_line_.first)

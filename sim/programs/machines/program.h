@@ -71,6 +71,8 @@ class Program {
   const ProgramLog& console_log() const { return console_log_; }
   const ProgramLog& log() const { return log_; }
   const Recorder& recorder() const { return recorder_; }
+  // How often it has written to its stdout or stderr.
+  uint64_t print_count() const { return print_count_; }
   // How often it has connected or sent to nodes.
   uint64_t contact_count() const;
   // `listener` is called when a process says through Antithesis's SDK that its set-up is complete.
@@ -102,7 +104,7 @@ class Program {
   void add_to_log(std::string_view line, const OutputWrites& writes, bool is_in_file);
   void on_death(const Death& death);
   bool is_violent(const Death& death) const;
-  bool is_handled(const Death& death) const;
+  bool is_handled(const Death& death, const Ending& end) const;
   VirtualTime end_began_at() const;
 
   Programs& programs_;
@@ -116,6 +118,7 @@ class Program {
   decltype(MachineOptions::on_delay) delay_listener_;
   decltype(MachineOptions::on_busy) busy_listener_;
   VirtualTime started_at_;
+  uint64_t print_count_ = 0;
   FailureText entrypoint_advice_;  // for the command of the last start
   Endings endings_;
   Ending last_ending_;

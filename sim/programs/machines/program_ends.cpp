@@ -8,6 +8,17 @@
 #include "sim/programs/machines/program.h"
 
 namespace tally::sim {
+namespace {
+
+// Python and Node give these names to the code of `-c`, `-e` and stdin.
+bool is_in_inline_code(const Ending& end) {
+  if (end.scene.stacks.empty() || end.scene.stacks[0].frames.empty()) return false;
+  const std::string& place = own_frame(end.scene.stacks[0]).line;
+  return place.starts_with("<string>") || place.starts_with("<stdin>") ||
+         place.starts_with("[eval]") || place.starts_with("[stdin]");
+}
+
+}  // namespace
 
 // Pipelines end by SIGPIPE, and `timeout` may send any signal, so for such an end the process must
 // be a server. Without memory, no process ends as it should.
@@ -19,10 +30,12 @@ bool Program::is_violent(const Death& death) const {
   return death.exit->is_out_of_memory || death.ends_program || workers_.is_server(death.deeds);
 }
 
-// Process 1 only reaps. No script means its command to die of a signal.
-bool Program::is_handled(const Death& death) const {
-  return !death.ends_program && death.parent != 1 && death.own_signal == 0 &&
-         death.exit->signal == 0 && workers_.is_short_command(death.deeds);
+// Process 1 only reaps. No script means its command to die of a signal or of a programming error,
+// unless the command is a line of the script that probes for an attribute or a key.
+bool Program::is_handled(const Death& death, const Ending& end) const {
+  const bool is_meant = end.kind == Ending::Kind::kAbort || is_in_inline_code(end);
+  return is_meant && !death.ends_program && death.parent != 1 && death.own_signal == 0 &&
+         workers_.is_short_command(death.deeds);
 }
 
 void Program::on_death(const Death& death) {
@@ -51,7 +64,7 @@ void Program::on_death(const Death& death) {
   if (end.is_crash() && death.is_of_command) last_command_crash_ = end;
   if (end.is_crash() && !death.is_of_command) {
     last_crash_ = end;
-    if (is_handled(death)) {
+    if (is_handled(death, end)) {
       handled_crash_ = end;
       return programs_.findings.remark("a short command of a script fails: " + end.text());
     }

@@ -14,7 +14,8 @@ void EndlessOutput::on_line(VirtualTime at, uint64_t write_count, std::string_vi
   uint64_t hash = 0;
   for (const char letter : shape_of_line(line.substr(0, kComparedBytes))) hash = draw(hash, letter);
   ++repeat_count_;
-  if (shapes_.size() < kShapeCountMax && shapes_.insert(hash).second) note_progress(at, write_count);
+  if (shapes_.size() < kShapeCountMax && shapes_.insert(hash).second)
+    note_progress(at, write_count);
 }
 
 void EndlessOutput::note_progress(VirtualTime at, uint64_t write_count) {

@@ -1,5 +1,5 @@
-// A test that hangs may print for ever, and so never falls silent. If it prints in a tight loop, its
-// simulated time is not even over before the user's patience. EndlessOutput notices that a test
+// A test that hangs may print for ever, and so never falls silent. If it prints in a tight loop,
+// its simulated time is not even over before the user's patience. EndlessOutput notices that a test
 // only repeats itself.
 #pragma once
 

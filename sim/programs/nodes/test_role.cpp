@@ -57,6 +57,7 @@ void TestRole::run_node() {
 void TestRole::read_log(std::string_view line) {
   printed_at_ = programs_.now();
   output_.add(printed_at_, without_colours(line));
+  repeats_.on_line(printed_at_, program_.print_count(), line);
 }
 
 VirtualTime TestRole::deadline() const {
@@ -73,7 +74,10 @@ VirtualTime TestRole::judge_if_over() {
   result_.length = (machine.exit() ? programs_.now() : printed_at_) - *began_at_;
   result_.call_count = machine.call_count();
   result_.uses_loopback = machine.loopback_count() > 0;
-  if (!machine.exit() && programs_.now() < deadline()) return deadline();
+  if (!machine.exit() && programs_.now() < deadline()) {
+    prints_for_ever_ = repeats_.is_endless(programs_.now(), program_.print_count(), output_);
+    if (!prints_for_ever_) return deadline();
+  }
   judge();
   return VirtualTime::max();
 }
@@ -81,6 +85,7 @@ VirtualTime TestRole::judge_if_over() {
 std::string TestRole::why_late() const {
   std::string text = fmt::format("the program still runs after {} ms",
                                  with_commas((programs_.now() - programs_.calm_until()) / ms(1)));
+  if (prints_for_ever_) return text + ", and only prints the same lines again and again";
   if (calm_ == nullptr || calm_->is_cut_short) return text;
   return text +
          fmt::format(", although it takes {} ms without faults (--set duration_ms=N adds time)",

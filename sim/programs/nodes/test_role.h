@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sim/programs/nodes/endless_output.h"
 #include "sim/programs/nodes/process_host.h"
 #include "sim/programs/runners/test_output.h"
 
@@ -45,6 +46,8 @@ class TestRole final : public ProcessHost {
 
   const TestRun* const calm_ = programs_.spec.subject.calm_test.get();
   TestOutput output_;
+  EndlessOutput repeats_{calm_ == nullptr || calm_->is_cut_short ? 0 : 10 * calm_->call_count};
+  bool prints_for_ever_ = false;
   VirtualTime begins_at_ = VirtualTime::max();
   std::optional<VirtualTime> began_at_;
   std::optional<VirtualTime> healed_at_;

@@ -130,8 +130,8 @@ bool is_true_of(const CallHistory& all, const Finding& finding, const std::strin
 }
 
 std::string account_of(const CallHistory& history, const Finding& finding) {
-  std::string text =
-      fmt::format("{} at {}: {}\n", finding.symptom, finding.shown_by.value_or(0), finding.message);
+  std::string text = fmt::format("{} at {}: {}\n", finding.symptom, finding.shown_by.value_or(0),
+                                 finding.message.text());
   for (size_t index = 0; const ClientCall& one : history)
     text += fmt::format("{}: {}..{} {} = {}\n", index++, one.invoke_time, *one.return_time,
                         one.request, one.result.value_or("unknown"));

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "sim/programs/machines/log_files.h"
+#include "sim/programs/machines/workers.h"
 
 namespace tally::sim {
 namespace {
@@ -99,6 +100,55 @@ TEST(Endings, AreClassifiedByTheirStatusAndLastWords) {
                                         at);
     EXPECT_EQ(end.kind, one.kind) << one.output;
     EXPECT_EQ(end.symptom, one.symptom != nullptr ? one.symptom : end.symptom);
+  }
+}
+
+TEST(Endings, TellWhereALoggedExceptionWasThrown) {
+  using std::string;
+  const std::pair<string, const char*> cases[] = {
+      {"ERROR no start\njava.lang.RuntimeException: a\n\tat A.run(A.java:4)\n"
+       "Caused by: java.io.EOFException\n\tat B.read(B.java:7)\n\t... 1 more\n",
+       "java.io.EOFException: line 7: in B.read"},
+      {string("ERROR no start\n") + kTraceback + "load\nOSError: no room\nbye\n",
+       "OSError no room: in load"},
+      {"no start\nError: no room\n    at put (/a.js:3:5)\n", "Error no room: in put"},
+      {string(kTraceback) + "<module>\nOSError: this is the crash itself\n", ""},
+      {"ERROR no start\n", ""}};
+  for (const auto& [output, where] : cases) {
+    Endings endings;
+    endings.add(7, {}, output);
+    EXPECT_EQ(endings.classify({.pid = 7, .exit = ProgramExit{1}}, {}).where, where) << output;
+  }
+}
+
+TEST(Workers, AreToldFromShortCommandsByTheirDeeds) {
+  constexpr int64_t kLong = 60'000'000'000;
+  const struct {
+    const char* what;
+    Deeds deeds;
+    bool is_short;
+  } cases[] = {
+      {"a test for a module", {.command = 1}, true},
+      {"a connection that hangs", {.command = 1, .has_connected = true, .age_ns = kLong}, true},
+      {"a loop of attempts", {.command = 1, .has_slept = true, .has_connected = true}, true},
+      {"a refused login", {.command = 1, .has_connected = true, .receive_count = 3}, true},
+      {"a forked worker", {}, false},
+      {"a job in the background", {.command = 1, .is_in_background = true}, false},
+      {"a server", {.command = 1, .has_served = true}, false},
+      {"a writer", {.command = 1, .has_synced = true}, false},
+      {"a periodic worker", {.command = 1, .has_slept = true}, false},
+      {"a busy consumer", {.command = 1, .has_connected = true, .receive_count = 50}, false},
+      {"an idle consumer",
+       {.command = 1, .has_connected = true, .receive_count = 1, .age_ns = kLong},
+       false}};
+  for (const auto& one : cases) {
+    Workers workers;
+    EXPECT_EQ(workers.is_short_command(one.deeds), one.is_short) << one.what;
+    workers.remember(one.deeds);
+    const bool is_remembered =
+        !one.is_short && one.deeds.command == 1 && !one.deeds.is_in_background;
+    EXPECT_EQ(workers.is_short_command({.command = 1}), !is_remembered) << one.what;
+    EXPECT_TRUE(workers.is_short_command({.command = 3})) << one.what;
   }
 }
 

@@ -94,7 +94,8 @@ TEST(Models, NameWhatTheHistoryProves) {
     const std::optional<Violation> violation = violation_in(one.model, one.script);
     EXPECT_EQ(last_part_of(violation), one.name) << one.script;
     if (!violation) continue;
-    EXPECT_NE(violation->message.find(one.words), std::string::npos) << violation->message;
+    EXPECT_NE(violation->message.text().find(one.words), std::string::npos)
+        << violation->message.text();
     EXPECT_EQ(violation->offered_text.empty(), violation->clause == kNoOrder) << one.script;
   }
 }
@@ -209,7 +210,7 @@ TEST(Models, NameWhatFreeClientsPrint) {
     const std::vector<Finding> findings =
         printed.check(*model, VirtualTime(ms(5)), {true}).checked.findings;
     ASSERT_EQ(findings.size(), 1U) << text;
-    EXPECT_EQ(name_of(findings[0].anomaly), one.name) << findings[0].message;
+    EXPECT_EQ(name_of(findings[0].anomaly), one.name) << findings[0].message.text();
   }
 }
 

@@ -58,7 +58,7 @@ TEST(ProgramLog, QuotesTheFirstErrorOfTheLastBurst) {
                                       {950, "error: no engine"},
                                       {1020, "error: aborting"},
                                       {2000, "bye"}});
-  EXPECT_EQ(log.last_words(moment_ms(1000)), ". Its first error: error: page 7 is short");
+  EXPECT_EQ(log.last_words(moment_ms(1000)).text(), ". Its first error: error: page 7 is short");
   EXPECT_EQ(log.symptom(moment_ms(1000)), "error page is short");
 }
 
@@ -67,7 +67,7 @@ TEST(ProgramLog, PassesOverErrorsThatTheProgramHasSurvived) {
       printed_log({{100, "cannot dial n2"}, {899, "cannot dial n3"}, {900, "panic: term 4"}});
   EXPECT_EQ(log.symptom(moment_ms(900)), "panic term");
   EXPECT_EQ(log.symptom(moment_ms(901)), "");
-  EXPECT_EQ(log.last_words(moment_ms(901)),
+  EXPECT_EQ(log.last_words(moment_ms(901)).text(),
             ". Its last lines: cannot dial n2 | cannot dial n3 | panic: term 4");
 }
 

@@ -250,10 +250,11 @@ TEST(Subject, AFailureOfProgramsMustRepeat) {
 
 TEST(Subject, AFailureSaysWhetherItNeedsTheHarshDisk) {
   const RunResult failed = ending_with("violation", 1);
-  EXPECT_THAT(confirmed_by({failed, failed, failed}, "true").violation->message,
+  EXPECT_THAT(confirmed_by({failed, failed, failed}, "true").violation->message.text(),
               HasSubstr("does not need"));
-  EXPECT_THAT(confirmed_by({failed, failed, ending_with("ok", 2)}, "true").violation->message,
-              HasSubstr("[needs disk.harsh"));
+  EXPECT_THAT(
+      confirmed_by({failed, failed, ending_with("ok", 2)}, "true").violation->message.text(),
+      HasSubstr("[needs disk.harsh"));
 }
 
 TEST(Subject, AChangedInputHidesThoseThatAreOnlyNew) {

@@ -57,7 +57,7 @@ class ServerLevelTest : public testing::Test {
     std::string trace;
     spec.trace = [&](const TraceLine& line) { trace += line.text() + "\n"; };
     const RunResult result = run(spec);
-    EXPECT_FALSE(result.violation) << result.violation->message;
+    EXPECT_FALSE(result.violation) << result.violation->message.text();
     return trace;
   }
   static int server_seed_count(const Scenario& scenario) {
@@ -141,7 +141,7 @@ TEST_F(ServerLevelTest, SeveralGroupsChooseItIfTheyCan) {
 TEST_F(ServerLevelTest, SeveralGroupsSurviveRandomFaultsButNeedCounters) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
     const RunResult result = run(short_run(seed, {"groups=4"}));
-    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message.text();
   }
   RunSpec spec;
   EXPECT_THAT(make_run_spec(swarm_scenario(), 1, {"groups=2", "workload.records=true"}, spec),
@@ -187,7 +187,7 @@ TEST_F(ServerLevelTest, ARunBuildsOnTheOperationsOfARestoredOrRecoveredCluster) 
     std::string trace;
     spec.trace = [&](const TraceLine& line) { trace += line.text() + "\n"; };
     const RunResult result = run(spec);
-    ASSERT_FALSE(result.violation) << result.violation->message;
+    ASSERT_FALSE(result.violation) << result.violation->message.text();
     EXPECT_THAT(trace, HasSubstr(sign));
     const auto read = std::ranges::find(result.history, Operation::Kind::kGet, &Operation::kind);
     ASSERT_NE(read, result.history.end());
@@ -212,7 +212,7 @@ TEST_F(ServerLevelTest, ARecoveredNodeGetsNewPeersInRandomRuns) {
   uint64_t change_count = 0;
   for (uint64_t seed = 1; seed <= 3; ++seed) {
     const RunResult result = run(short_run(seed, {"server.past=2", "nodes=3", "spares=2"}));
-    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message.text();
     change_count += result.member_changes.committed;
   }
   EXPECT_GE(change_count, 3u);
@@ -238,7 +238,7 @@ TEST_F(ServerLevelTest, ARunIsTheSameWithATraceAndAsAScenario) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
     RunSpec spec = short_run(seed);
     const RunResult result = run(spec);
-    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message;
+    EXPECT_FALSE(result.violation) << "seed " << seed << ": " << result.violation->message.text();
     Scenario scenario;
     ASSERT_EQ(parse_scenario(scenario_text(explicit_scenario(spec)), "spelled", scenario), "");
     ASSERT_EQ(make_run_spec(scenario, seed, {}, spec), "");
@@ -277,7 +277,7 @@ TEST_F(ServerLevelTest, CanLoseLargeMessagesButNotThoseOfOneType) {
 TEST_F(ServerLevelTest, RunsOtherStateMachines) {
   for (const char* workload : {"workload.map=true", "workload.records=true"}) {
     const RunResult result = run(short_run(1, {workload, "faults.interval_ms=0"}));
-    EXPECT_FALSE(result.violation) << workload << ": " << result.violation->message;
+    EXPECT_FALSE(result.violation) << workload << ": " << result.violation->message.text();
     EXPECT_GT(result.ops.ok, 20u) << workload;
   }
 }
