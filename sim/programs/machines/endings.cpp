@@ -244,11 +244,11 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool i
     pass_on();
     return end;
   }
-  if (is_violent) {
+  if (is_violent || signal == kTrapSignal) {
     end.kind = Ending::Kind::kKilled;
     end.symptom = end.text();
   }
-  if (signal == kAbortSignal || signal == kTrapSignal) end.kind = Ending::Kind::kAbort;
+  if (signal == kAbortSignal) end.kind = Ending::Kind::kAbort;
   if (std::ranges::count(kFaultSignals, signal) > 0) end.kind = Ending::Kind::kDefect;
   if (signal != 0) {
     stack.state = "as it " + end.how;

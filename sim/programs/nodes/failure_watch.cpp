@@ -129,6 +129,10 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
        .symptom = with_first_line(end.symptom),
        .where = end.where,
        .who = program_.launch().title,
+       .former_name = end.kind == Ending::Kind::kKilled && breaks_exit_rule
+                          ? with_symptom(crash.exit_rule,
+                                         exit_symptom(program_.last_ending(), program_.symptom()))
+                          : "",
        .former_clauses = former_clauses(crash, breaks_exit_rule),
        .lookalike = has_lookalike ? with_symptom(crash.exit_rule, program_.symptom()) : "",
        .scene = end.scene});

@@ -126,15 +126,16 @@ const char* ServerRole::exit_rule() const {
   return start_count() == 1 ? "a server does not start" : "a server does not start again";
 }
 
-// Only the disk excuses a crash, and only a deliberate one.
+// The disk excuses any crash but a defect.
 bool ServerRole::judge_crash(const Ending& crash) {
   note_disk_trouble();
-  if (crash.kind == Ending::Kind::kAbort && gives_up_on_disk(crash)) {
+  const bool is_defect = crash.kind == Ending::Kind::kDefect;
+  if (!is_defect && gives_up_on_disk(crash)) {
     life_.disk_trouble_at = programs_.now();  // its other processes may follow
     return false;
   }
-  if (crash.kind == Ending::Kind::kAbort && (has_damaged_disk() || excuse_abort(crash)))
-    return false;
+  if (!is_defect && has_damaged_disk()) return false;
+  if (crash.kind == Ending::Kind::kAbort && excuse_abort(crash)) return false;
   failures_.on_crash(crash, age_text(), exit_rule());
   return true;
 }
