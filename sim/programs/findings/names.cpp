@@ -106,9 +106,11 @@ bool is_known_as(const Finding& finding, const std::string& text) {
       text == fingerprint(Violation{finding.oracle, finding.lookalike, {}}))
     return false;
   if (finding.oracle == Oracle::kTest && !finding.who.empty()) return is_known_test(finding, text);
-  // The name of a server alone is no failure.
-  const size_t who_begin = fingerprint_size(finding.oracle, how_and_where(finding));
-  const auto says_how = [&](const std::string&, size_t begin, size_t) { return begin < who_begin; };
+  // The name of a server alone is no failure, and "db" is not "db-proxy".
+  const size_t where_end = fingerprint_size(finding.oracle, how_and_where(finding));
+  const auto says_how = [&](const std::string& whole, size_t begin, size_t end) {
+    return begin < where_end && (end == whole.size() || end <= whole.size() - finding.who.size());
+  };
   const auto has_it = [&](const std::string& clause) {
     return has_text(finding.oracle, clause, text);
   };
