@@ -86,7 +86,8 @@ class Liveness(ToyTest):
             with self.subTest(seconds):
                 self.shell(f"[ -e f ] && sleep {seconds}; : > f; echo is up; sleep 99")
                 self.assertEqual(self.outcome(fault("KILL", 100)),
-                                 "liveness: a healed node does not work again: a node is not up")
+                                 "liveness: a healed node does not work again: a node is not up: "
+                                 "on node.sh")
                 self.assertRegex(self.result["violation"]["message"], words)
                 self.assertLess(self.result["sim_ns"], 2e9)
                 self.assertIn(words[:-1], self.sweep("1..1", "--scenario", "story.txtpb", code=1))

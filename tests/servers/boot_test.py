@@ -129,9 +129,10 @@ class BootTest(ClusterTest):
     def test_a_copy_runs_out_of_memory_when_its_original_would(self):
         grow = "import time\nkept = [b'a' * (40 << 20)]\n"
         grow += "tick = lambda: kept.append(b'b' * (4 << 20))"
-        cluster = self.python_server(grow + LOOP, "memory_mb: 64 may_exit: true")
-        self.assertEqual(list(self.check_sharing(cluster, range(1, 4))["remarks"]),
-                         ["a server ends as may_exit allows, and is started again", UNJUDGED])
+        cluster = self.python_server(grow + LOOP, "memory_mb: 64")
+        cluster.write_text(cluster.read_text() + ' known: "is killed for lack of memory"')
+        summary = self.check_sharing(cluster, range(1, 4), codes=(4,))
+        self.assertEqual(summary["known"], {"is killed for lack of memory": 3})
 
     @testing.needs("redis-server")
     def test_without_copies_every_run_boots_and_a_line_says_so(self):

@@ -51,7 +51,7 @@ class EarlyEnd(ToyTest):
         line = json.loads((self.folder / "found/sweep-1-1.json").read_text().splitlines()[0])
         name = line["violation"]["fingerprint"]
         self.assertRegex(name, "^liveness: ")
-        self.expect_reports("found", name)
+        self.expect_reports("found", line["violation"]["case"])
         self.assertIn(CAVEAT, self.sim("merge", "found", "--out", "all", "--junit", "all/junit.xml",
                                        codes=(1,)))
         self.expect_reports("all", name)

@@ -35,7 +35,7 @@ class Ends(CompiledTest):
                            count=3 if nodes == MEMBERS else 1)
                 found.add(self.outcome(plan))
             self.assertEqual(len(found), 1, found)
-            self.assertRegex(found.pop(), f"^process: a process crashes: .*{name}$")
+            self.assertRegex(found.pop(), f"^process: a process crashes: .*{name}: on node.sh$")
 
     def test_a_plain_exit_is_counted_where_it_may_happen(self):
         for when, remark in [("after SIGTERM", "asked to stop exits with the code 1"),
@@ -104,7 +104,7 @@ class Ends(CompiledTest):
                 ("echo BUG >> items", "ok")]:
             with self.subTest(script):
                 self.shell(f"echo is up; {script}; sleep 99", nodes='fails_when: "BUG"')
-                self.assertEqual(self.outcome(), wanted)
+                self.assertEqual(self.outcome().removesuffix(": on node.sh"), wanted)
 
     def test_a_story_has_each_line_of_a_log_file_once(self):
         self.shell("echo is up; echo first >> a.log; echo second | tee -a a.log; exit 1")

@@ -36,7 +36,7 @@ class Known(ToyTest):
         for reason in "a gap", "no member":
             self.shell(f"echo is up; sleep 0.2; echo WARN unusable: {reason}; echo fatal; exit 1",
                        nodes='fails_when: "unusable"')
-            self.assertRegex(self.outcome(), f"fatal: WARN unusable {reason}$")
+            self.assertRegex(self.outcome(), f"fatal: WARN unusable {reason}: on node.sh$")
 
     def test_the_printed_line_sets_a_failure_aside_and_no_other(self):
         self.fragile()
@@ -79,7 +79,8 @@ class Known(ToyTest):
             with self.subTest(then):
                 self.shell(f"echo is up; sleep 0.4; [ $1 = 1 ] && echo error BUG old; sleep 0.01; "
                            f"{then}; sleep 99", 'known: "BUG old"', 'fails_when: "BUG"', count)
-                self.assertEqual(self.outcome(), "process: a server prints a failure: BUG new")
+                self.assertEqual(self.outcome(),
+                                 "process: a server prints a failure: BUG new: on node.sh")
 
     def test_a_sweep_of_nothing_but_known_failures_is_vacuous(self):
         self.shell("echo is up; sleep 0.1; exit 1", 'known: "process"')
@@ -170,7 +171,7 @@ class Fingerprints(ToyTest):
     def test_two_unwraps_in_one_file_differ(self):
         for line in 7, 90:
             self.shell(f"echo is up; sleep 0.4; printf 'panicked at a.rs:{line}:2:\\nNone\\n'")
-            self.assertRegex(self.outcome(), f"panicked at a.rs: None: line {line}$")
+            self.assertRegex(self.outcome(), f"panicked at a.rs: None: line {line}: on node.sh$")
 
     def test_a_scenario_may_expect_only_the_heading(self):
         self.shell("echo is up; sleep 0.4; echo 'panicked at a.rs:1:2:'; echo no key; exit 1")
@@ -181,7 +182,8 @@ class Fingerprints(ToyTest):
 
     def test_a_node_that_does_not_stop_is_not_named_by_an_old_error(self):
         self.shell("trap '' TERM; echo cannot use huge pages; echo is up; sleep 99")
-        self.assertRegex(self.outcome(fault("STOP", 100)), ": it does not end after SIGTERM$")
+        self.assertRegex(self.outcome(fault("STOP", 100)),
+                         ": it does not end after SIGTERM: on node.sh$")
 
     def test_two_failed_set_ups_differ(self):
         found = set()

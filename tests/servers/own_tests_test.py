@@ -122,7 +122,7 @@ class Failures(OwnTest):
         rows = re.findall(r"failed: \d+ seeds.*", whole)
         self.assertEqual(len(rows), 2)
         for name in "Flaky", "FlakyToo":
-            self.assertIn(f"of My.{name} (test), shrunk", whole)
+            self.assertIn(f"of My.{name} fails (test), shrunk", whole)
             self.assertIn(f'name="test: My.{name}"', (self.folder / "all.xml").read_text())
         for shard in "1/2", "2/2":
             self.sweep(tests, "--shard", shard, "--out", "parts")
@@ -176,7 +176,8 @@ class Failures(OwnTest):
         self.assertIn("sums", self.shell("echo 1..1; echo not ok 1 - sums", codes=(1,)))
         self.assertIn("TAP plan", self.shell("echo 1..2", codes=(1,)))
         self.assertNotIn("remark", self.shell("echo 1..1; echo ok 1"))
-        self.assertIn("later tests have not run", self.shell("echo '[ RUN      ] My.Exits'"))
+        self.assertIn("My.Exits exits with the code 0",
+                      self.shell("echo '[ RUN      ] My.Exits'", codes=(1,)))
         self.assertIn("runs no test", self.shell("echo 1..0", codes=(4,)))
 
     def test_a_lack_is_no_failure_and_hides_none(self):
@@ -245,7 +246,7 @@ class AmongServers(OwnTest):
                                             range(1, 9))["ok"], 8)
         failing = script.replace("echo '", "! echo '") % "get a"
         sweep = ("sweep", "--seeds", "1..8", "--cluster")
-        self.assertIn('known: "test: TestKept"',
+        self.assertIn('known: "test: TestKept fails"',
                       self.sim(*sweep, self.cluster(failing, kills), codes=(1,)))
         self.sim(*sweep, self.cluster(failing, kills + ' known: "test: TestKep"'), codes=(1,))
         self.sim(*sweep, self.cluster(failing, kills + ' known: "test: TestKept"'), codes=(0, 4))

@@ -88,7 +88,8 @@ class Runners(CompiledTest):
                       self.sim("sweep", "--seeds", "1..8", "--", "sh", "-c", "ls; ls"))
 
     def test_a_test_that_prints_for_ever_does_not_end(self):
-        self.assertIn("the test does not end", self.sim("run", "no-faults", "--", "yes", codes=(1,)))
+        self.assertIn("the test does not end",
+                      self.sim("run", "no-faults", "--", "yes", codes=(1,)))
 
 
 # The test is slow after one delay, and crashes after two.
@@ -172,7 +173,8 @@ class Handlers(CompiledTest):
 
     def test_a_restarted_server_is_no_short_command_before_it_listens(self):
         self.write("a.py", "import os, socket, time\nassert not os.path.exists('mark')\n"
-                           "os.mkdir('mark'); a = socket.create_server(('', 7000)); time.sleep(999)")
+                           "os.mkdir('mark'); a = socket.create_server(('', 7000))\n"
+                           "time.sleep(999)")
         self.shell(f"echo is up; while :; do {PYTHON} ${{0%/*}}/a.py; sleep 0.2; done")
         self.assertIn("a process crashes: AssertionError", self.outcome(fault("KILL", 300)))
 

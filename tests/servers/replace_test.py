@@ -55,10 +55,10 @@ class MembersTest(ToyTest):
 
     def test_a_new_member_may_neither_panic_nor_fail_for_ever(self):
         self.cluster(node='test -z "$2" || { echo panic: no; exit 2; };')
-        self.assertEqual(self.outcome(REPLACE), "process: a process crashes: panic no")
+        self.assertEqual(self.outcome(REPLACE), "process: a process crashes: panic no: on node.sh")
         self.cluster(node='test -z "$2" || { echo error: no; exit 1; };')
         self.assertEqual(self.outcome(REPLACE),
-                         "liveness: a healed node does not work again: error no")
+                         "liveness: a healed node does not work again: error no: on node.sh")
 
     def test_damage_leads_to_a_replacement(self):
         self.cluster(top="also_survives: [WIPE, CUT_FILE]",

@@ -18,7 +18,8 @@ def with_worker(end):
 
 class Crashes(ToyTest):
     def test_a_worker_must_not_crash(self):
-        for name, number in ("SEGV", 11), ("BUS", 7), ("ILL", 4), ("FPE", 8), ("ABRT", 6):
+        for name, number in (("SEGV", 11), ("BUS", 7), ("ILL", 4), ("FPE", 8), ("ABRT", 6),
+                             ("TRAP", 5)):
             with self.subTest(name):
                 self.shell(with_worker(f"kill -{name} $$"))
                 self.assertRegex(self.outcome(),
@@ -31,11 +32,11 @@ class Crashes(ToyTest):
                 self.shell(with_worker(end))
                 self.assertEqual(self.outcome(), "ok")
 
-    def test_other_crashes_get_a_remark(self):
-        self.shell(with_worker("kill -TRAP $$"),
+    def test_the_crash_of_an_action_gets_a_remark(self):
+        self.shell(with_worker("exit 0"),
                    """action { name: "a" run: "sh -c 'kill -SEGV $$'" }""")
         self.assertEqual(self.outcome(fault("ACTION", 100, more='action: "a"')), "ok")
-        self.assertRegex(str(self.result["remarks"]), "signal 11.*signal 5")
+        self.assertRegex(str(self.result["remarks"]), "signal 11")
 
     def test_what_commands_show_gets_a_remark(self):
         self.shell("echo is up; sleep 99", 'action { name: "a" run: "echo BUG" }',
@@ -69,9 +70,9 @@ class Crashes(ToyTest):
         self.assertEqual(self.outcome(), "ok")
         self.shell(script, nodes='fails_when: "BUG" fails_when: "panicked at"')
         self.assertEqual(self.outcome(), "process: a server prints a failure: "
-                                         "task panicked at a.rs: no quorum: line 1")
+                                         "task panicked at a.rs: no quorum: line 1: on node.sh")
         self.shell("echo is up; echo E12 7; sleep 99", nodes='fails_when: "E12"')
-        self.assertEqual(self.outcome(), "process: a server prints a failure: E12")
+        self.assertEqual(self.outcome(), "process: a server prints a failure: E12: on node.sh")
         self.shell("echo is up; python3 -S -c '{}[1]'; sleep 99", nodes='fails_when: "Traceback"')
         self.assertIn("KeyError", self.outcome())
         self.shell(script, nodes='fails_when: ""')
@@ -82,7 +83,8 @@ class Crashes(ToyTest):
         script += "sleep 0.2; "
         self.shell(script + "sleep 99", nodes='fails_when: "FATAL: no"')
         self.assertEqual(self.outcome(),
-                         "process: a server prints a failure: FATAL: no: FATAL no quorum")
+                         "process: a server prints a failure: FATAL: no: FATAL no quorum: "
+                         "on node.sh")
         self.shell(script + "sleep 99", nodes=r'fails_when: "\033[1;31m"')
         self.assertIn("a server prints a failure", self.outcome())
         self.shell(script + "sleep 99", nodes='leads_when: "is up"')
@@ -90,7 +92,7 @@ class Crashes(ToyTest):
         self.assertNotIn("leads_when", str(self.result["remarks"]))
         self.shell(script + "exit 1")
         old = "a server does not start: exits with the code 1"  # as 0.5.0 has stored it
-        self.assertEqual(self.outcome(), f"process: {old}: FATAL no quorum")
+        self.assertEqual(self.outcome(), f"process: {old}: FATAL no quorum: on node.sh")
         self.assertEqual(self.outcome(f'expect {{ violation: "process" clause: "{old}" }}'), "ok")
 
     def test_a_last_line_needs_no_end(self):
@@ -101,7 +103,7 @@ class Crashes(ToyTest):
             with self.subTest(text + place):
                 self.shell(f"echo is up; exec {place and '>>' + place}; printf '{text}'; sleep 99",
                            nodes='fails_when: "BUG"')
-                self.assertEqual(self.outcome(), wanted)
+                self.assertEqual(self.outcome().removesuffix(": on node.sh"), wanted)
 
     def test_a_sanitizer_needs_no_summary(self):
         for line, wanted in [("a.c:3:5: runtime error: signed integer overflow", "a sanitizer"),

@@ -73,10 +73,10 @@ class ClusterTest(unittest.TestCase):
         return self.results("run", "--cluster", cluster, "--seed", seed, "--trace", "off",
                             codes=(0, 1), **how)[-1]["digest"]
 
-    def check_sharing(self, cluster, seeds, copy=None, **how):
+    def check_sharing(self, cluster, seeds, copy=None, codes=(0, 1), **how):
         """Checks that a sweep, perhaps of a copy of the file, has the runs of its seeds alone."""
         summary = self.results("sweep", "--cluster", copy or cluster, "--jobs", 2, "--seeds",
-                               f"{seeds[0]}..{seeds[-1]}", codes=(0, 1), **how)[-1]
+                               f"{seeds[0]}..{seeds[-1]}", codes=codes, **how)[-1]
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             alone = set(pool.map(lambda seed: self.digest(cluster, seed), seeds))
         self.assertEqual(len(alone), len(seeds))

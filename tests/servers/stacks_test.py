@@ -80,7 +80,7 @@ class StackTest(CompiledTest):
                             ("e", "11: in first < main"),
                             ("f", "a process crashes: .*11: in first < main"),
                             ("l", "no room: in main"), ("x", "exits with the code 3")]:
-            self.assertRegex(self.crash(how), ending + "$")
+            self.assertRegex(self.crash(how), ending + r": on \w+$")
         self.compile(CRASHES, "-s")
         self.assertNotEqual(self.crash("1"), self.crash("2"))
 
@@ -126,8 +126,8 @@ class StackTest(CompiledTest):
 
     def test_the_runtime_errors_of_go_are_told_apart(self):
         self.compile_go(GO_PANICS)
-        self.assertRegex(self.crash("1"), "nil pointer dereference: in main.first < main.main$")
-        self.assertRegex(self.crash("2"), "panic no room: in main.main$")
+        self.assertRegex(self.crash("1"), "nil pointer dereference: in main.first < main.main: on")
+        self.assertRegex(self.crash("2"), "panic no room: in main.main: on")
         self.assertIn("as it panics:\n    main.main (server.go:5)", self.explain())
 
     @testing.needs("gdb")

@@ -26,7 +26,7 @@ ROTATING = """
             os.rename("state", "backup")
             os.rename("state.new", "state")
 """
-NO_STATE = "process: a server does not start again: error no state"
+NO_STATE = "process: a server does not start again: error no state: on node.sh"
 SECOND_RENAME = 'name: "rename state.new state"'
 
 

@@ -201,7 +201,7 @@ class StoriesTest(ClusterTest):
         vote, entry, same = (self.failure(fault("KILL", node), "--seed", node)
                              for node in (1, 2, 3))
         self.assertEqual(entry["fingerprint"],
-                         "process: a process crashes: panic entry of is missing")
+                         "process: a process crashes: panic entry of is missing: on node.sh")
         self.assertEqual(entry["fingerprint"], same["fingerprint"])
         self.assertNotEqual(entry["fingerprint"], vote["fingerprint"])
         self.assertEqual({vote["id"], entry["id"]}, {"process/a-server-does-not-start-again"})
@@ -209,7 +209,8 @@ class StoriesTest(ClusterTest):
     def test_a_silent_crash_is_not_blamed_on_an_earlier_error(self):
         self.script("echo error: no peer; sleep 0.5; kill -SEGV $$")
         self.assertRegex(self.failure("")["fingerprint"],
-                         "^process: a process crashes: .* dies of the signal 11: in [^:]*$")
+                         "^process: a process crashes: .* dies of the signal 11: in [^:]*"
+                         ": on node.sh$")
 
     def test_a_shrunken_scenario_expects_its_own_crash(self):
         self.script(TWO_BUGS, count=2)

@@ -123,12 +123,13 @@ class TemplateTest(ProjectTest):
                 "AssertionError"
         summary = "=== test session starts ===\n=== short test summary info ===\n" \
                   "FAILED a.py::test_pay - no\n=== 1 failed in 0.10s ==="
-        for script, name in ((f"echo '{trace % 11}'; exit 1", "AssertionError: line 11: in <module>"),
+        for script, name in ((f"echo '{trace % 11}'; exit 1",
+                              "AssertionError: line 11: in <module>"),
                              (f"echo '{summary}'; exit 1", "a.py::test_pay fails"),
                              ("kill -SEGV $$", "bash dies of the signal 11")):
             self.harness({"a/parallel_driver_a": "ask PING", "a/finally_a": script})
             outcome = self.outcome()
-            self.assertIn(f"client: a test command fails: finally_a: {name}", outcome)
+            self.assertIn(f"client: a test command fails: a/finally_a: {name}", outcome)
             self.assertTrue(outcome.endswith(": on driver"), outcome)
 
     def test_a_driver_may_end_long_after_healing(self):
