@@ -54,7 +54,7 @@ class EarlyEnd(ToyTest):
         self.expect_reports("found", line["violation"]["case"])
         self.assertIn(CAVEAT, self.sim("merge", "found", "--out", "all", "--junit", "all/junit.xml",
                                        codes=(1,)))
-        self.expect_reports("all", name)
+        self.expect_reports("all", line["violation"]["case"])
         # A replay waits for the recovery too.
         self.shell(LATE.replace("while :; do", "while false; do"))
         self.sim("replay", "found/seed-1.capsule", codes=(1,))
