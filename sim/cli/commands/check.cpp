@@ -78,10 +78,9 @@ std::string result_text(const CheckResult& result, sim::ModelKind kind) {
       "{}: {}{}\n", to_string(result.verdict),
       counted(result.op_count, kind == sim::ModelKind::kListAppend ? noun : "operation"),
       sim::checker::describe_unknown_outcomes(result, noun));
-  if (!result.reason.empty())
-    text +=
-        kind == sim::ModelKind::kCounter ? sim::message_text(result.reason) : result.reason + "\n";
-  return text;
+  if (result.reason.empty()) return text;
+  return text + (kind == sim::ModelKind::kCounter ? sim::wrapped_lines(result.reason + "\n")
+                                                  : result.reason + "\n");
 }
 
 std::string check_verdict_line(Verdict verdict, bool has_transactions) {
