@@ -451,7 +451,7 @@ class Threads(unittest.TestCase):
                         waiter.register(pair[0], select.POLLIN)
                     threading.Thread(target=waiter.poll, daemon=True).start()
                 for _ in range(30000):
-                    os.getppid()""")
+                    os.getppid()""", "checks=0")
             return sum(os.times()[2:4]) - before
         self.assertLess(cpu_seconds(2000), 4 * cpu_seconds(1))
 
@@ -477,6 +477,22 @@ class Threads(unittest.TestCase):
                 order(text)
                 print(os.waitpid(-1, os.WNOHANG)[0])""")
         self.assertEqual(result.stdout.split(), ["-99", "0", "101"])
+
+
+class Invariants(unittest.TestCase):
+    def test_each_part_notices_a_mistake(self):
+        listener = ("kept = socket.create_server(('127.0.0.1', 0)); "
+                    "other = socket.create_connection(kept.getsockname())")
+        for part, setup, message in (
+                ("process", "os.pipe()", "nobody can wait for process 100"),
+                ("file", "os.write(os.open('f', os.O_CREAT | os.O_WRONLY), b'x')",
+                 "/data/f has 2 bytes, but its changes give it 1"),
+                ("pipe", "os.pipe()", "a queue has 0 bytes, but counts 1"),
+                ("socket", listener, "has a backlog, but no listener")):
+            code = f"import os, socket, time; {setup}; print('!break {part}'); time.sleep(1)"
+            with self.subTest(part):
+                self.assertIn(message, simulate([*PYTHON, "-c", code]).stderr)
+                self.assertEqual(simulate([*PYTHON, "-c", code], "checks=0").returncode, 0)
 
 
 class PowerLoss(unittest.TestCase):

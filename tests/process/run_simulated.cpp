@@ -5,7 +5,8 @@
 // Each of `machines` runs the command, with its number in $MACHINE, until machine 0 has ended.
 // A program gives orders by printing lines that begin with "!"; see obey().
 // With test=1, it runs as a test in the current folder, where names that end in ".hidden" are
-// hidden. Without arguments, this lists the emulated calls.
+// hidden. Invariants are checked after each turn, unless checks=0. Without arguments, this lists
+// the emulated calls.
 #include <fmt/format.h>
 
 #include <cstdio>
@@ -28,6 +29,17 @@ class LossPrinter final : public MachineObserver {
     fmt::print(stderr, "{}\n", text);
   }
 };
+
+// Makes a mistake that the kernel could make. The descriptor 3 of the program is the victim.
+void break_invariant(const std::string& part) {
+  os::Kernel& kernel = *os::all_kernels().front();
+  os::Process& process = *kernel.find_process(kernel.program.first_pid);
+  os::OpenFile& file = *process.descriptor(3).file;
+  if (part == "process") process.parent = 7;
+  if (part == "file") ++file.inode->size;
+  if (part == "pipe") ++dynamic_cast<os::PipeEnd&>(file).queue->byte_count;
+  if (part == "socket") dynamic_cast<os::Socket&>(file).is_listening = false;
+}
 
 class Computer final : private SimDiskHost {
  public:
@@ -76,6 +88,7 @@ class Computer final : private SimDiskHost {
     if (order == "jump back") machine.jump_wall_clock(-ms(100'000));
     if (order == "stall") machine.stall_thread(20);
     if (order == "release") machine.release_threads();
+    if (order.starts_with("break ")) break_invariant(order.substr(6));
     if (order != "kill" && order != "lose power") return;
     machine.kill();
     if (order == "lose power") disk.crash();
@@ -101,7 +114,8 @@ int run_simulated(std::vector<std::string> words) {
     for (const std::string& name : os::CallTable::get().names()) fmt::print("{}\n", name);
     return 0;
   }
-  std::map<std::string, uint32_t> numbers{{"machines", 1}, {"seconds", 600}, {"processors", 1}};
+  std::map<std::string, uint32_t> numbers{
+      {"machines", 1}, {"seconds", 600}, {"processors", 1}, {"checks", 1}};
   MachineOptions options;
   for (; words.at(0) != "--"; words.erase(words.begin())) {
     const std::string name = words[0].substr(0, words[0].find('='));
@@ -119,6 +133,7 @@ int run_simulated(std::vector<std::string> words) {
   options.tcp = &tcp;
   options.host_names = {"n1", "n2", "n3"};
   options.has_harsh_disk = numbers["harsh"] != 0;
+  options.checks_invariants = numbers["checks"] != 0;
   options.processor_count = numbers["processors"];
   options.on_remark = [](const std::string& text) { fmt::print(stderr, "{}\n", text); };
   if (numbers["calls"] != 0) options.on_call = options.on_remark;

@@ -26,6 +26,14 @@ namespace os {
 struct SharedVolumes;
 }
 
+#if defined(__SANITIZE_ADDRESS__)
+inline constexpr bool kIsSanitizerBuild = true;
+#elif defined(__has_feature)
+inline constexpr bool kIsSanitizerBuild = __has_feature(address_sanitizer);
+#else
+inline constexpr bool kIsSanitizerBuild = false;
+#endif
+
 // Where programs can write the lines of Antithesis's SDKs.
 inline constexpr std::string_view kSdkDirectory = "/run/antithesis";
 inline constexpr std::string_view kSdkOutput = "/run/antithesis/sdk.jsonl";
@@ -133,6 +141,8 @@ struct MachineOptions {
   std::map<std::string, std::string> files{};
 
   MachinePolicies policies = kServerPolicies;
+  // Checks all of the kernel's state after each turn. This is slow, and changes no run.
+  bool checks_invariants = kIsSanitizerBuild;
   // Programs see the files of the real computer as its user does, and can change copies of them.
   // The temporary folders still begin empty, except for `mounts`.
   bool copies_real_files = false;

@@ -60,9 +60,7 @@ class EventFile final : public OpenFile {
 
 const FileLock* conflicting_lock(const Inode& file, const FileLock& wanted) {
   for (const FileLock& held : file.locks) {
-    if (held.owner == wanted.owner || held.is_flock != wanted.is_flock) continue;
-    if (held.end <= wanted.begin || held.begin >= wanted.end) continue;
-    if (held.is_exclusive || wanted.is_exclusive) return &held;
+    if (held.excludes(wanted)) return &held;
   }
   return nullptr;
 }

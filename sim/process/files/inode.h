@@ -77,6 +77,11 @@ struct Stored {
 };
 
 struct FileLock {
+  bool excludes(const FileLock& other) const {
+    return owner != other.owner && is_flock == other.is_flock && begin < other.end &&
+           other.begin < end && (is_exclusive || other.is_exclusive);
+  }
+
   const void* owner;  // a Process or an OpenFile
   int pid;
   bool is_flock;  // locks of flock() and of fcntl() do not see each other

@@ -203,6 +203,7 @@ void Volume::find_mapped_writes(const InodePtr& file) {
 // ---- Syncs
 
 void Volume::commit_journal(uint64_t last_ordinal) {
+  CHECK(last_ordinal <= ordinal_);
   committed_ordinal_ = std::max(committed_ordinal_, last_ordinal);
   for (; !journal_.empty() && journal_.front().ordinal <= last_ordinal; journal_.pop_front()) {
     const JournalEntry& entry = journal_.front();
@@ -243,6 +244,7 @@ void Volume::on_synced(DiskStatus status) {
   CHECK(!syncs_.empty());
   const Sync sync = std::move(syncs_.front());
   syncs_.pop_front();
+  CHECK(!sync.result->has_value());
   *sync.result = status == DiskStatus::kOk ? 0 : -EIO;
   if (status == DiskStatus::kOk) {
     uint64_t bytes = 0;
@@ -253,6 +255,7 @@ void Volume::on_synced(DiskStatus status) {
     kernel_.observer().on_synced(bytes);
     return commit_journal(sync.journal_ordinal);
   }
+  has_failed_sync_ = true;
   for (const InodePtr& file : sync.files) {
     uint64_t lost_bytes = 0;
     std::erase_if(file->stored.unsynced, [&](const Stored::Change& change) {
@@ -388,6 +391,7 @@ uint64_t Volume::draw_up_to(uint64_t most, uint64_t aspect, uint64_t key) const 
 }
 
 void Volume::lose_power(DiskLosses& losses) {
+  CHECK(!is_preparing_);
   kernel_.end_all_processes();
   syncs_.clear();
   ++power_loss_count_;
@@ -418,6 +422,7 @@ void Volume::lose_power(DiskLosses& losses) {
     if (!std::exchange(stored.has_failed_sync, false) && stored.unsynced.empty()) continue;
     lose_changes(*file, loses_all, losses);
     if (stored.durable.size < file->size) file->blocks.cut(stored.durable.size);
+    CHECK(stored.unsynced.empty());
     file->size = stored.durable.size;
     for (const auto& page : stored.durable.pages) file->blocks.add(page.first, page.first + 1);
     fill_cache(*file, stored.durable);

@@ -89,6 +89,9 @@ class Volume final : private DiskContent {
   // Returns true if a new name for `inode` can be durable before the data in or below it is.
   bool name_can_overtake(const Inode& inode, bool replaces) const;
 
+  // Fails a CHECK if the state is inconsistent. It looks at every unsynced change.
+  void check_invariants() const;
+
  private:
   struct JournalEntry {
     uint64_t ordinal;
@@ -127,6 +130,7 @@ class Volume final : private DiskContent {
   SimDisk* const disk_;
   bool is_harsh_;
   bool is_preparing_ = false;
+  bool has_failed_sync_ = false;    // of any file, ever
   uint64_t ordinal_ = 0;            // of the last change
   uint64_t committed_ordinal_ = 0;  // the journal is durable up to here
   uint64_t power_loss_count_ = 0;

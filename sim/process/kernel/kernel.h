@@ -149,6 +149,10 @@ struct Kernel final : SocketLayer {
   void end_all(std::optional<int> command = std::nullopt);
   bool has_program() const;
 
+  // ---- invariants.cpp
+  // Fails a CHECK if the state is inconsistent. Call this only between turns.
+  void check_invariants() const;
+
   // ---- machine.cpp; processes.cpp sets each `exit`
   MainProgram program;
   std::map<int, Command> commands;  // by Heritage::command, until Machine::end_command()

@@ -21,6 +21,7 @@ int Process::add(FilePtr file, bool closes_on_exec, int least) {
     ++number;
   }
   require(static_cast<rlim_t>(number) < limit(RLIMIT_NOFILE).rlim_cur, EMFILE);
+  CHECK(file && !descriptors.contains(number));
   descriptors[number] = {std::move(file), closes_on_exec};
   return number;
 }
@@ -53,6 +54,7 @@ std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
 
 Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task,
                            int tid) {
+  CHECK(task && !process->exit_status && tid == last_id_);
   Thread& thread = *threads_.emplace_back(std::make_shared<Thread>());
   thread.tid = tid;
   thread.process = std::move(process);
@@ -161,7 +163,10 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   if (status != 0 && !is_stopped) refusals.blame_recent();
 }
 
-void Kernel::reap(int pid) { processes_.erase(pid); }
+void Kernel::reap(int pid) {
+  const auto taken = processes_.extract(pid);
+  CHECK(taken && taken.mapped()->exit_status);
+}
 
 bool Kernel::has_program() const {
   return std::ranges::any_of(processes_, [](const auto& one) { return one.second->command == 0; });

@@ -159,6 +159,7 @@ Thread& Scheduler::choose_thread() {
 }
 
 void Scheduler::make_call(Thread& thread) {
+  CHECK(kernel_.current == &thread && !step_stop_);
   try {
     const int64_t result = answer_call(thread);
     if (!thread.wait) finish_call(thread, result);
@@ -231,6 +232,7 @@ bool Scheduler::is_restless() const {
 }
 
 void Scheduler::begin_wait(Thread& thread, Wait how) {
+  CHECK(thread.task && !thread.wait);
   thread.wait = std::move(how);
   std::erase(waiters_, &thread);
   waiters_.push_back(&thread);
@@ -261,6 +263,7 @@ int64_t Scheduler::run(int64_t until_ns) {
   while (!step_stop_ && (kernel_.options.disk == nullptr || !kernel_.options.disk->frozen())) {
     int64_t next_ns = find_ready_threads();
     kernel_.current = nullptr;
+    if (kernel_.options.checks_invariants) kernel_.check_invariants();
     if (ready_.empty()) {
       if (std::exchange(waits_for_shared_lock_, false))
         next_ns = std::min(next_ns, kernel_.now_ns() + 2'000'000);

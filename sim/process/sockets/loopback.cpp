@@ -1,5 +1,6 @@
 #include "sim/process/sockets/loopback.h"
 
+#include "core/check.h"
 #include "sim/process/sockets/socket_layer.h"
 
 namespace tally::sim::os {
@@ -39,6 +40,7 @@ void Loopback::deliver(Queue& queue, int64_t until_ns) const {
       ++queue.reader_edges;
       continue;
     }
+    CHECK(queue.late_bytes >= parcel->bytes.size());
     queue.late_bytes -= parcel->bytes.size();
     parcel->wall_ns = kernel_.wall_ns();
     queue.push(std::move(*parcel));

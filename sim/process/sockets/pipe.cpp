@@ -17,6 +17,7 @@ Parcel Queue::take_parcel(bool peeks) {
   if (peeks) return parcels.front();
   Parcel first = std::move(parcels.front());
   parcels.pop_front();
+  CHECK(byte_count >= first.bytes.size());
   byte_count -= first.bytes.size();
   ++writer_edges;
   return first;
@@ -33,6 +34,7 @@ Parcel Queue::take_bytes(size_t count_max, bool peeks) {
     next.bytes.erase(0, count);
     next.files.clear();
     if (room() < PIPE_BUF) ++writer_edges;
+    CHECK(byte_count >= count);
     byte_count -= count;
   }
   while (!parcels.empty() && parcels.front().bytes.empty()) parcels.pop_front();
@@ -49,6 +51,7 @@ PipeEnd::PipeEnd(std::shared_ptr<Queue> shared, int open_flags)
 }
 
 PipeEnd::~PipeEnd() {
+  CHECK(queue->reader_count >= can_read() && queue->writer_count >= can_write());
   std::erase(queue->reader_edges.files, this);
   std::erase(queue->writer_edges.files, this);
   if (can_read() && --queue->reader_count == 0) ++queue->writer_edges;

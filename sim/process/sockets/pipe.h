@@ -28,6 +28,8 @@ struct Queue {
   // Takes bytes from as many parcels as needed, but not beyond one with files.
   Parcel take_bytes(size_t count_max, bool peeks);
   Parcel take_parcel(bool peeks);
+  // Fails a CHECK if the counts do not fit the parcels.
+  void check_invariants() const;
 
   size_t capacity = 65536;
   // With has_workstation_defaults: what SO_SNDBUF and SO_RCVBUF have set of `capacity`, or 0.

@@ -109,7 +109,8 @@ void Socket::use_wire(TcpSocket wire) {
 }
 
 void Socket::close_wire() {
-  kernel_.sockets->by_wire_.erase(wire_);
+  const size_t erased_count = kernel_.sockets->by_wire_.erase(wire_);
+  CHECK(erased_count == 1);
   if (linger_seconds() == 0) return kernel_.options.tcp->abort(std::exchange(wire_, {}));
   kernel_.options.tcp->close(std::exchange(wire_, {}));
 }
@@ -158,6 +159,7 @@ std::shared_ptr<Socket> Socket::accept() {
   if (!backlog_.empty()) {
     accepted = std::move(backlog_.front());
     backlog_.pop_front();
+    CHECK(accepted->is_queued_);
     accepted->is_queued_ = false;
   } else if (has_wire()) {
     const SimTcp::Opened opened = kernel_.options.tcp->accept(wire_);

@@ -36,6 +36,8 @@ class Sockets {
   std::string table(int kind, bool is_ipv6) const;
   bool has_fixed_port() const;
   void lose_power() { time_waits_.clear(); }
+  // Fails a CHECK if the state is inconsistent. It looks at every socket and parcel.
+  void check_invariants() const;
 
   Loopback loopback;
 
