@@ -55,7 +55,10 @@ std::string text_between(const std::string& text, size_t before, const char* end
 
 std::vector<Stack> python_stacks(Kernel& kernel, int tid, bool wants_all) {
   std::istringstream lines(output_after(kernel, [&] {
-    for (const auto& one : kernel.threads()) one->is_stalled = one->tid != tid;
+    for (const auto& one : kernel.threads()) {
+      one->is_stalled = one->tid != tid;
+      kernel.queues.note_change(*one);
+    }
     Thread& thread = *kernel.find_thread(tid);
     thread.busy_until_ns = 0;
     queue_signal(kernel, *thread.process, &thread, signal_info(SIGABRT, SI_USER, 1));

@@ -455,6 +455,26 @@ class Threads(unittest.TestCase):
             return sum(os.times()[2:4]) - before
         self.assertLess(cpu_seconds(2000), 4 * cpu_seconds(1))
 
+    def test_the_work_of_the_scheduler_is_linear_in_the_threads(self):
+        def visits(count):
+            result = python(f"""
+                import select, socket, threading
+                event, pairs = threading.Event(), [socket.socketpair() for _ in range({count})]
+                waits = [lambda _: event.wait(), lambda _: time.sleep(1), lambda end: end.recv(1),
+                         lambda end: os.read(end.fileno(), 1), lambda end: poll(end)]
+                def poll(end):
+                    poller = select.poll()
+                    poller.register(end, select.POLLIN), poller.poll(9000)
+                for number, pair in enumerate(pairs):
+                    threading.Thread(target=waits[number % 5], args=pair[:1]).start()
+                event.set()
+                for pair in pairs:
+                    pair[1].send(b"x")""", "checks=0", "visits=1")
+            return [int(re.search(rf"(\d+) {what}", result.stderr)[1])
+                    for what in ("visits", "calls")]
+        for visit_count, call_count in visits(100), visits(400):
+            self.assertLess(visit_count, 4 * call_count)
+
     def test_the_seed_orders_listings_and_sets_the_uptime(self):
         script = "touch a b c d e f; ls -U | tr -d '\\n'; echo; cat /proc/uptime"
         found = [simulate(["sh", "-c", script], f"seed={seed}").stdout.split() for seed in range(4)]
@@ -485,6 +505,7 @@ class Invariants(unittest.TestCase):
                     "other = socket.create_connection(kept.getsockname())")
         for part, setup, message in (
                 ("process", "os.pipe()", "nobody can wait for process 100"),
+                ("thread", "os.pipe()", "thread 100 has changed unnoticed"),
                 ("file", "os.write(os.open('f', os.O_CREAT | os.O_WRONLY), b'x')",
                  "/data/f has 2 bytes, but its changes give it 1"),
                 ("pipe", "os.pipe()", "a queue has 0 bytes, but counts 1"),
@@ -492,7 +513,7 @@ class Invariants(unittest.TestCase):
             code = f"import os, socket, time; {setup}; print('!break {part}'); time.sleep(1)"
             with self.subTest(part):
                 self.assertIn(message, simulate([*PYTHON, "-c", code]).stderr)
-                self.assertEqual(simulate([*PYTHON, "-c", code], "checks=0").returncode, 0)
+                self.assertNotIn("CHECK", simulate([*PYTHON, "-c", code], "checks=0").stderr)
 
 
 class PowerLoss(unittest.TestCase):

@@ -36,6 +36,7 @@ void break_invariant(const std::string& part) {
   os::Process& process = *kernel.find_process(kernel.program.first_pid);
   os::OpenFile& file = *process.descriptor(3).file;
   if (part == "process") process.parent = 7;
+  if (part == "thread") kernel.threads().front()->is_stalled = true;
   if (part == "file") ++file.inode->size;
   if (part == "pipe") ++dynamic_cast<os::PipeEnd&>(file).queue->byte_count;
   if (part == "socket") dynamic_cast<os::Socket&>(file).is_listening = false;
@@ -167,6 +168,8 @@ int run_simulated(std::vector<std::string> words) {
   if (numbers["inputs"] != 0) {
     for (const auto& [path, hash] : first.inputs()) fmt::print(stderr, "input {} {}\n", path, hash);
   }
+  if (numbers["visits"] != 0)
+    fmt::print(stderr, "{} visits\n", os::all_kernels().front()->queues.visit_count());
   fmt::print(stderr, "digest {:016x} after {} calls\n", first.digest(), first.call_count());
   const ProgramExit exit = first.exit().value_or(ProgramExit{.code = 125});
   return exit.signal != 0 ? 128 + exit.signal : exit.code;

@@ -120,7 +120,7 @@ void Call::show(std::string_view bytes) const {
 int64_t Call::wait(Wait how) const {
   const int64_t result = how.attempt ? how.attempt() : kWaits;
   if (result != kWaits) return result;
-  kernel.scheduler.begin_wait(thread, std::move(how));
+  kernel.queues.begin_wait(thread, std::move(how));
   return result;
 }
 
@@ -134,6 +134,16 @@ int64_t Call::repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> s
                .deadline_ns = timeout_ns == 0 ? kForeverNs : after_ns(timeout_ns),
                .timeout_result = -EAGAIN,
                .signal_result = timeout_ns == 0 ? kRestarts : -EINTR});
+}
+
+int64_t Call::repeat_read(OpenFile& file, bool blocks, std::function<int64_t()> step) const {
+  const int64_t result = repeat(blocks, file.read_timeout_ns, std::move(step));
+  if (result != kWaits) return result;
+  Wait& own = *thread.wait;
+  own.watcher =
+      std::make_shared<Watcher>([call = *this] { call.kernel.queues.note_change(call.thread); });
+  own.is_told = file.watch(own.watcher);
+  return result;
 }
 
 std::function<int64_t()> Call::begin_sync(const InodePtr& inode, SyncScope scope,

@@ -17,6 +17,8 @@ struct Call {
   int64_t wait(Wait how) const;
   // The same for a `step` that returns -EAGAIN while it cannot go on.
   int64_t repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> step) const;
+  // The same for a `step` that takes something from `file`. It is repeated only if that has news.
+  int64_t repeat_read(OpenFile& file, bool blocks, std::function<int64_t()> step) const;
   // Begins a sync, and returns a Wait::attempt for it. `seen_error_count` is that of an open file.
   std::function<int64_t()> begin_sync(const InodePtr& inode, SyncScope scope,
                                       std::shared_ptr<uint64_t> seen_error_count,

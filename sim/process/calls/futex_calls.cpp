@@ -6,8 +6,6 @@
 namespace tally::sim::os {
 namespace {
 
-using FutexKey = decltype(FutexWait::key);
-
 FutexKey futex_key(const Kernel& kernel, const Thread& thread, Address address, bool is_private) {
   require(address % 4 == 0, EINVAL);
   if (!is_private && thread.process->has_shared_memory) {
@@ -22,21 +20,8 @@ FutexKey futex_key(const Kernel& kernel, const Thread& thread, Address address, 
   return {thread.process->memory_id, address};
 }
 
-// Those who have waited longest.
-std::vector<Thread*> futex_waiters(const Kernel& kernel, FutexKey key, int count_max,
-                                   uint32_t bits) {
-  std::vector<Thread*> found;
-  for (const auto& thread : kernel.threads()) {
-    const auto& futex = thread->futex;
-    if (futex && futex->key == key && (futex->bits & bits) != 0) found.push_back(thread.get());
-  }
-  std::ranges::sort(found, {}, [](const Thread* thread) { return thread->futex->ordinal; });
-  found.resize(std::min(found.size(), static_cast<size_t>(count_max)));
-  return found;
-}
-
 int64_t wake_futex(Kernel& kernel, FutexKey key, int count_max, uint32_t bits = ~0U) {
-  const std::vector<Thread*> waiters = futex_waiters(kernel, key, count_max, bits);
+  const std::vector<Thread*> waiters = kernel.queues.futex_waiters(key, count_max, bits);
   for (Thread* waiter : waiters) kernel.scheduler.finish_call(*waiter, 0);
   if (!waiters.empty()) kernel.note_work();
   return std::ssize(waiters);
@@ -72,7 +57,8 @@ int64_t sys_futex(const Call& call, Address address, int operation, int value, A
       if (timeout != 0 && command == FUTEX_WAIT_BITSET) {
         deadline_ns -= (operation & FUTEX_CLOCK_REALTIME) != 0 ? kernel.wall_ns() : kernel.now_ns();
       }
-      call.thread.futex = {key, command == FUTEX_WAIT ? ~0U : third, kernel.call_count};
+      kernel.queues.set_futex(call.thread,
+                              {key, command == FUTEX_WAIT ? ~0U : third, kernel.call_count});
       return call.wait({{}, deadline_ns, -ETIMEDOUT, timeout == 0 ? kRestarts : -EINTR});
     }
     case FUTEX_WAKE: return wake_futex(kernel, key, std::max(value, 1));
@@ -82,9 +68,11 @@ int64_t sys_futex(const Call& call, Address address, int operation, int value, A
       [[fallthrough]];
     case FUTEX_REQUEUE: {
       const int64_t woken = wake_futex(kernel, key, value);
-      const std::vector<Thread*> moved = futex_waiters(kernel, key, second_count, ~0U);
-      for (Thread* waiter : moved)
-        waiter->futex->key = futex_key(kernel, call.thread, second, is_private);
+      const std::vector<Thread*> moved = kernel.queues.futex_waiters(key, second_count, ~0U);
+      for (Thread* waiter : moved) {
+        const FutexKey target = futex_key(kernel, call.thread, second, is_private);
+        kernel.queues.set_futex(*waiter, {target, waiter->futex->bits, waiter->futex->ordinal});
+      }
       return woken + std::ssize(moved);
     }
     case FUTEX_WAKE_OP: {

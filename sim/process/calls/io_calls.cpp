@@ -27,7 +27,7 @@ int64_t read_buffers(const Call& call, int number, const Buffers& buffers, int64
     const auto plain = call.file<PlainFile>(number, ESPIPE);
     return buffers.scatter(call, plain->read_at(static_cast<uint64_t>(offset), buffers.size()));
   }
-  return call.repeat(file->blocks(), file->read_timeout_ns, [=] {
+  return call.repeat_read(*file, file->blocks(), [=] {
     std::string bytes;
     const int64_t result = file->read(buffers.size(), bytes);
     if (result <= 0) return result;

@@ -129,9 +129,13 @@ class PollWatch {
     };
     return !watcher_ || std::exchange(was_told_, false) || std::ranges::any_of(silent_, is_ready);
   }
-  void begin(const Process& process, const std::vector<pollfd>& list) {
+  bool is_told() const { return watcher_ && silent_.empty(); }
+  void begin(const Call& call, const std::vector<pollfd>& list) {
     if (watcher_) return;
-    watcher_ = std::make_shared<Watcher>([this] { was_told_ = true; });
+    watcher_ = std::make_shared<Watcher>([this, call] {
+      if (!std::exchange(was_told_, true)) call.kernel.queues.note_change(call.thread);
+    });
+    const Process& process = call.process;
     for (const pollfd& one : list) {
       const auto found = process.descriptors.find(one.fd);
       if (found == process.descriptors.end() || found->second.file->watch(watcher_)) continue;
@@ -148,7 +152,8 @@ class PollWatch {
 // Waits until an entry has events, or until the deadline. `report` then gives the call's result.
 int64_t wait_in_poll(const Call& call, std::vector<pollfd> list, int64_t deadline_ns, int always,
                      const std::function<int64_t(const std::vector<pollfd>&)>& report) {
-  const auto attempt = [=, watch = std::make_shared<PollWatch>()]() mutable {
+  const auto watch = std::make_shared<PollWatch>();
+  const auto attempt = [=]() mutable {
     bool is_over = call.kernel.now_ns() >= deadline_ns;
     if (!is_over && !watch->has_news()) return kWaits;
     for (pollfd& one : list) {
@@ -161,10 +166,12 @@ int64_t wait_in_poll(const Call& call, std::vector<pollfd> list, int64_t deadlin
       is_over |= (one.revents & (one.events | always)) != 0;
     }
     if (is_over) return report(list);
-    watch->begin(call.process, list);
+    watch->begin(call, list);
     return kWaits;
   };
-  return call.wait({attempt, deadline_ns});
+  const int64_t result = call.wait({attempt, deadline_ns});
+  if (result == kWaits) call.thread.wait->is_told = watch->is_told();
+  return result;
 }
 
 int64_t poll_until(const Call& call, Address address, size_t count, int64_t deadline_ns) {

@@ -103,7 +103,7 @@ int64_t sys_socketpair(const Call& call, int family, int type, int protocol, Add
 
 int64_t sys_accept4(const Call& call, int number, Address name, Address size, int flags) {
   const auto listener = socket_of(call, number);
-  return call.repeat(listener->blocks(), listener->read_timeout_ns, [=] {
+  return call.repeat_read(*listener, listener->blocks(), [=] {
     const std::shared_ptr<Socket> accepted = listener->accept();
     if (!accepted) return -EAGAIN;
     accepted->flags |= flags & O_NONBLOCK;
@@ -325,7 +325,7 @@ int64_t receive_buffers(const Call& call, const std::shared_ptr<Socket>& socket,
     *got = socket->take_returned_datagram().value_or(Parcel());
     return finish(got->error != 0 ? 0 : -EAGAIN);
   }
-  const int64_t result = call.repeat(blocks, socket->read_timeout_ns, [=]() -> int64_t {
+  const int64_t result = call.repeat_read(*socket, blocks, [=]() -> int64_t {
     if (blocks && !wants_all && socket->lacks_bytes(least)) return -EAGAIN;
     for (;;) {
       Parcel next;

@@ -39,15 +39,15 @@ void BusyComputer::after_call(Thread& thread) {
 
 void BusyComputer::delay(Thread& thread, const BusyOrder& single) {
   thread.busy_until_ns = std::max(thread.busy_until_ns, kernel_.now_ns()) + single.length_us * 1000;
+  delayed_.insert(&thread);
   kernel_.options.on_busy(single);
 }
 
-int64_t BusyComputer::next_end_ns() const {
+int64_t BusyComputer::next_end_ns() {
+  std::erase_if(delayed_,
+                [&](const Thread* one) { return one->busy_until_ns <= kernel_.now_ns(); });
   int64_t next_ns = kForeverNs;
-  for (const auto& thread : kernel_.threads()) {
-    if (thread->busy_until_ns > kernel_.now_ns())
-      next_ns = std::min(next_ns, thread->busy_until_ns);
-  }
+  for (const Thread* one : delayed_) next_ns = std::min(next_ns, one->busy_until_ns);
   return next_ns;
 }
 

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -24,8 +25,10 @@ class BusyComputer {
   void begin(const BusyOrder& order);
   void end(int64_t id);
   void after_call(Thread& thread);
+  // Call this when the thread ends.
+  void forget(const Thread& thread) { delayed_.erase(&thread); }
   // When the next delay ends, or kForeverNs if no thread is delayed.
-  int64_t next_end_ns() const;
+  int64_t next_end_ns();
 
  private:
   // The thread, the ordinal, and the call.
@@ -36,6 +39,7 @@ class BusyComputer {
   Kernel& kernel_;
   std::vector<BusyOrder> searches_;
   std::multimap<Pass, BusyOrder> singles_;
+  std::set<const Thread*> delayed_;  // some are free again; the order of these must never show
 };
 
 }  // namespace tally::sim::os

@@ -60,6 +60,7 @@ void Kernel::check_invariants() const {
   const std::set<int> living = check_threads(*this, last_id_);
   for (const auto& [pid, process] : processes_)
     check_process(*this, *process, living.contains(pid));
+  queues.check_invariants();
   volume.check_invariants();
   sockets->check_invariants();
 }

@@ -14,6 +14,7 @@
 #include "sim/process/kernel/refusals.h"
 #include "sim/process/kernel/scheduler.h"
 #include "sim/process/kernel/thread_delays.h"
+#include "sim/process/kernel/thread_queues.h"
 #include "sim/process/sockets/socket_layer.h"
 #include "sim/process/tracer/processor.h"
 #include "sim/process/tracer/runtime.h"
@@ -69,6 +70,7 @@ struct Kernel final : SocketLayer {
   // These parts keep their own state.
   const CallHandlers calls;
   Scheduler scheduler{*this};
+  ThreadQueues queues{*this};
   ThreadDelays delays{*this};
   BusyComputer busy{*this};
   Refusals refusals{*this};
@@ -179,7 +181,8 @@ struct Kernel final : SocketLayer {
   // ---- processes.cpp
   std::map<int, std::shared_ptr<Process>> processes_;
   std::vector<std::shared_ptr<Thread>> threads_;
-  int last_id_ = 99;  // of a process or a thread; no id is used twice
+  std::vector<int> ended_tids_;  // Thread::first_tid of those in `threads_` that have ended
+  int last_id_ = 99;             // of a process or a thread; no id is used twice
   uint64_t memory_count_ = 0;
 };
 
@@ -220,6 +223,8 @@ siginfo_t signal_info(int signal, int code, const Process& sender);
 // To the whole process if `thread` is null.
 void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginfo_t& info);
 SignalSet pending_signals(const Thread& thread);
+// Those that the thread would act on now.
+SignalSet deliverable_signals(const Thread& thread);
 std::optional<siginfo_t> take_signal(Thread& thread, SignalSet among);
 // Acts on one signal that the thread can take now. Returns false if there is none.
 bool deliver_signal(Kernel& kernel, Thread& thread);

@@ -25,6 +25,9 @@ struct Wait {
   int64_t signal_result = -EINTR;
   // If set, gets either of these two results, and returns the final one.
   std::function<int64_t(int64_t)> on_give_up{};
+  // If true, `attempt` is repeated only after ThreadQueues::note_change(), which a watcher calls.
+  bool is_told = false;
+  std::shared_ptr<Watcher> watcher{};
 };
 
 struct Timer {
@@ -101,8 +104,11 @@ struct Process : Heritage {
   std::map<uint64_t, std::shared_ptr<AioContext>> aio_contexts;
 };
 
+// A memory and an address, or a shared file and an offset. The order of keys must never show.
+using FutexKey = std::pair<uint64_t, uint64_t>;
+
 struct FutexWait {
-  std::pair<uint64_t, uint64_t> key;
+  FutexKey key;
   uint32_t bits;
   uint64_t ordinal;
 };
@@ -115,7 +121,18 @@ struct Scheduling {
 };
 
 struct Thread {
+  // Only ThreadQueues uses this.
+  struct Place {
+    bool is_ready = false;
+    int64_t due_ns = kForeverNs;  // when it must be looked at again, unless it is ready
+    uint64_t wait_ordinal = 0;    // of its current or last wait, among all of the machine
+  };
+
+  bool is_held() const { return is_stalled || process->is_stopped; }
+
   int tid = 0;
+  int first_tid = 0;  // orders threads by age, although execve() can change `tid`
+  Place place;
   std::string name;
   std::shared_ptr<Process> process;
   std::unique_ptr<Tracee> task;  // null once the thread has ended
@@ -124,6 +141,7 @@ struct Thread {
   uint64_t call_number = 0;  // of its current or last call
   uint64_t call_key = 0;     // a hash of its number, its first argument and its paths
   std::string call_text;     // only if calls are traced
+  // ThreadQueues sets these two, and must be told when the fields below them change.
   std::optional<Wait> wait;
   std::optional<FutexWait> futex;
   std::function<const void*()> lock_holder;  // while it waits for a lock: who has that now

@@ -56,9 +56,10 @@ Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tra
                            int tid) {
   CHECK(task && !process->exit_status && tid == last_id_);
   Thread& thread = *threads_.emplace_back(std::make_shared<Thread>());
-  thread.tid = tid;
+  thread.first_tid = thread.tid = tid;
   thread.process = std::move(process);
   thread.task = std::move(task);
+  queues.note_change(thread);
   return thread;
 }
 
@@ -73,6 +74,8 @@ Owner Kernel::owner_of(int pid) const {
 }
 
 Thread* Kernel::find_thread(int tid) const {
+  const auto likely = std::ranges::lower_bound(threads_, tid, {}, &Thread::first_tid);
+  if (likely != threads_.end() && (*likely)->task && (*likely)->tid == tid) return likely->get();
   for (const auto& thread : threads_) {
     if (thread->task && thread->tid == tid) return thread.get();
   }
@@ -91,13 +94,22 @@ Thread* Kernel::last_thread_of(const Process& process) const {
 
 void Kernel::end_thread(Thread& thread) {
   if (!thread.task) return;
-  scheduler.end_wait(thread);
+  queues.end_wait(thread);
   if (breakdown.text.empty()) calls.release_futexes(*this, thread);
   thread.task.reset();
+  queues.remove(thread);
+  busy.forget(thread);
+  ended_tids_.push_back(thread.first_tid);
 }
 
 void Kernel::remove_ended_threads() {
-  std::erase_if(threads_, [](const auto& thread) { return !thread->task; });
+  if (ended_tids_.empty()) return;
+  const auto first =
+      std::ranges::lower_bound(threads_, std::ranges::min(ended_tids_), {}, &Thread::first_tid);
+  const auto has_ended = [](const auto& thread) { return !thread->task; };
+  const auto end = ended_tids_.size() == 1 ? first + 1 : threads_.end();
+  threads_.erase(std::remove_if(first, end, has_ended), end);
+  ended_tids_.clear();
 }
 
 void Kernel::end_process(Process& process, int status, int own_signal) {
@@ -175,7 +187,7 @@ bool Kernel::has_program() const {
 void Kernel::end_all(std::optional<int> command) {
   const auto is_meant = [&](int number) { return command.value_or(number) == number; };
   for (const auto& thread : threads_) {
-    if (is_meant(thread->process->command)) scheduler.end_wait(*thread);
+    if (is_meant(thread->process->command)) queues.end_wait(*thread);
   }
   for (const auto& thread : threads_) {
     if (is_meant(thread->process->command)) end_thread(*thread);

@@ -100,6 +100,7 @@ int64_t Scheduler::answer_call(Thread& thread) {
 }
 
 void Scheduler::try_to_finish(Thread& thread) {
+  kernel_.current = &thread;
   const Wait& wait = *thread.wait;
   int64_t result = kWaits;
   try {
@@ -115,47 +116,38 @@ void Scheduler::try_to_finish(Thread& thread) {
 
 // Ends the waits that can end, and delivers signals. Returns when time alone changes something.
 int64_t Scheduler::find_ready_threads() {
+  ThreadQueues& queues = kernel_.queues;
   for (;;) {
     kernel_.current = nullptr;
-    std::erase_if(waiters_, [](const Thread* one) { return !one->task || !one->wait; });
     kernel_.remove_ended_threads();
-    ready_.clear();
     kernel_.sockets->poll();
-    int64_t next_ns = kernel_.expire_timers();
+    const int64_t next_timer_ns = kernel_.expire_timers();
     const uint64_t moved_before = moved_count_;
     kernel_.calls.complete_requests(kernel_);
-    for (Thread* thread : waiters_) {
-      kernel_.current = thread;
-      if (thread->wait && !thread->is_stalled && !thread->process->is_stopped)
-        try_to_finish(*thread);
-    }
+    queues.note_due();
+    queues.for_each_retry([this](Thread& thread) { try_to_finish(thread); });
     bool has_signalled = false;
-    for (const auto& thread : kernel_.threads()) {
-      if (!thread->task) continue;
-      kernel_.current = thread.get();
-      const bool is_held = thread->is_stalled || thread->process->is_stopped;
-      has_signalled |= deliver_signal(kernel_, *thread);
-      if (is_held) continue;
-      const int64_t from_ns = thread->wait
-                                  ? thread->wait->deadline_ns
-                                  : std::max(thread->parked_until_ns, thread->busy_until_ns);
-      if (from_ns <= kernel_.now_ns()) ready_.push_back(thread.get());
-      next_ns = std::min(next_ns, from_ns);
-    }
-    if (!has_signalled && moved_count_ == moved_before) return next_ns;
+    queues.for_each_changed([&](Thread& thread) {
+      kernel_.current = &thread;
+      has_signalled |= deliver_signal(kernel_, thread);
+    });
+    if (!has_signalled && moved_count_ == moved_before)
+      return std::min(next_timer_ns, queues.next_due_ns());
   }
 }
 
 // Each seed has its own rate of switches, from every call to every 16th.
 Thread& Scheduler::choose_thread() {
-  if (ready_.size() == 1) return *ready_[0];
+  const std::vector<Thread*>& ready = kernel_.queues.ready();
+  if (ready.size() == 1) return *ready[0];
   const uint64_t key =
       kernel_.policies().has_steady_thread_order ? ++choice_count_ : kernel_.call_count + 1;
   const uint64_t bits = kernel_.draw(Stream::kThreadOrder, key);
   const uint64_t calls_per_switch = uint64_t{1} << kernel_.draw(Stream::kThreadOrder, 0) % 5;
-  const auto last = std::ranges::find(ready_, last_tid_, &Thread::tid);
-  if (last != ready_.end() && bits % calls_per_switch != 0) return **last;
-  return *ready_[scale(bits, ready_.size())];
+  const auto last = std::ranges::lower_bound(ready, last_first_tid_, {}, &Thread::first_tid);
+  if (last != ready.end() && (*last)->tid == last_tid_ && bits % calls_per_switch != 0)
+    return **last;
+  return *ready[scale(bits, ready.size())];
 }
 
 void Scheduler::make_call(Thread& thread) {
@@ -197,6 +189,8 @@ void Scheduler::take_turn(Thread& thread) {
   CHECK(thread.task && !thread.wait);
   kernel_.current = &thread;
   last_tid_ = thread.tid;
+  last_first_tid_ = thread.first_tid;
+  kernel_.queues.note_change(thread);
   kernel_.clock->readings_left = kClockReadingsPerTurn;
   const TurnEnd end = run_turn(kernel_, thread);
   charge_call(thread);
@@ -231,21 +225,8 @@ bool Scheduler::is_restless() const {
   return spent > 10'000 && 2 * spent > kernel_.call_count;
 }
 
-void Scheduler::begin_wait(Thread& thread, Wait how) {
-  CHECK(thread.task && !thread.wait);
-  thread.wait = std::move(how);
-  std::erase(waiters_, &thread);
-  waiters_.push_back(&thread);
-}
-
-void Scheduler::end_wait(Thread& thread) {
-  thread.wait.reset();
-  thread.futex.reset();
-  thread.lock_holder = nullptr;
-}
-
 void Scheduler::finish_call(Thread& thread, int64_t result) {
-  end_wait(thread);
+  kernel_.queues.end_wait(thread);
   thread.has_polled = is_polling(thread.call_number, result);
   if (thread.mask_after_call) thread.mask = *std::exchange(thread.mask_after_call, std::nullopt);
   if (thread.task) thread.task->registers.rax = static_cast<uint64_t>(result);
@@ -264,7 +245,7 @@ int64_t Scheduler::run(int64_t until_ns) {
     int64_t next_ns = find_ready_threads();
     kernel_.current = nullptr;
     if (kernel_.options.checks_invariants) kernel_.check_invariants();
-    if (ready_.empty()) {
+    if (kernel_.queues.ready().empty()) {
       if (std::exchange(waits_for_shared_lock_, false))
         next_ns = std::min(next_ns, kernel_.now_ns() + 2'000'000);
       if (watches_shared_files_) next_ns = std::min(next_ns, kernel_.now_ns() + 20'000'000);
@@ -290,6 +271,7 @@ void Scheduler::stop_after_call() { step_stop_ = {kernel_.current->tid, false}; 
 
 void Scheduler::stall(Thread& thread) {
   thread.is_stalled = true;
+  kernel_.queues.note_change(thread);
   kernel_.remark(
       fmt::format("{} stalls in {}", thread_text(thread), call_name(thread.call_number)));
 }
@@ -301,7 +283,9 @@ void Scheduler::stall_thread(uint64_t choice) {
 
 void Scheduler::release_threads() {
   cancel_stall();
-  for (const auto& thread : kernel_.threads()) thread->is_stalled = false;
+  for (const auto& thread : kernel_.threads()) {
+    if (std::exchange(thread->is_stalled, false)) kernel_.queues.note_change(*thread);
+  }
 }
 
 }  // namespace tally::sim::os

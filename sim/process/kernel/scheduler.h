@@ -7,6 +7,7 @@
 //    or a connection goes to the longest waiter.
 // 3. Each thread takes one signal, the oldest thread first.
 // It repeats these steps until they change nothing. Then the seed chooses among the ready threads.
+// ThreadQueues leaves out the threads for which these steps would do nothing.
 #pragma once
 
 #include <unordered_set>
@@ -35,10 +36,6 @@ class Scheduler {
   [[noreturn]] void give_up_at(const Thread& thread, const std::string& what);
 
   // ---- Calls
-  // REQUIRES: the thread does not wait yet.
-  void begin_wait(Thread& thread, Wait how);
-  // Ends the wait of a thread, if it has one, without giving its call a result.
-  void end_wait(Thread& thread);
   void finish_call(Thread& thread, int64_t result);
   // A waiting call has moved bytes, which may end other waits.
   void note_movement() { ++moved_count_; }
@@ -80,9 +77,8 @@ class Scheduler {
   Thread* thread_at_step() const;
 
   Kernel& kernel_;
-  std::vector<Thread*> waiters_;  // the longest wait first; some may wait no longer
-  std::vector<Thread*> ready_;    // the oldest first; valid after find_ready_threads()
   int last_tid_ = 0;
+  int last_first_tid_ = 0;     // Thread::first_tid of that thread
   uint64_t choice_count_ = 0;  // how often several threads were ready
   uint64_t moved_count_ = 0;
   bool waits_for_shared_lock_ = false;  // since the machine was last idle

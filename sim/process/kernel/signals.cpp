@@ -108,7 +108,7 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
     const bool is_own = info.si_code > 0 || info.si_pid == process.pid;
     if ((bit & kStopping) == 0) return end_by_signal(kernel, process, info.si_signo, is_own);
     process.is_stopped = true;
-    return;
+    return kernel.queues.note_change(process);
   }
   try {
     const SignalSet mask = thread.mask;
@@ -145,7 +145,8 @@ void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginf
   constexpr int kFirstRealTime = 32;
   require(info.si_signo >= 0 && info.si_signo <= 64, EINVAL);
   if (info.si_signo == 0 || process.exit_status) return;
-  if (info.si_signo == SIGCONT) process.is_stopped = false;
+  if (info.si_signo == SIGCONT && std::exchange(process.is_stopped, false))
+    kernel.queues.note_change(process);
   auto& queue = thread != nullptr ? thread->signals : process.signals;
   const bool is_queued = std::ranges::any_of(queue, [&](const siginfo_t& other) {
     if (other.si_signo != info.si_signo) return false;
@@ -155,6 +156,7 @@ void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginf
   if (is_queued) return;
   queue.push_back(info);
   ++kernel.signal_count;
+  thread != nullptr ? kernel.queues.note_change(*thread) : kernel.queues.note_change(process);
 }
 
 SignalSet pending_signals(const Thread& thread) {
@@ -179,12 +181,17 @@ std::optional<siginfo_t> take_signal(Thread& thread, SignalSet among) {
   return std::nullopt;
 }
 
+SignalSet deliverable_signals(const Thread& thread) {
+  const bool is_deaf = thread.is_held() || (thread.wait && thread.wait->signal_result == kWaits);
+  return is_deaf ? kUnblockable : ~thread.mask | kUnblockable;
+}
+
 bool deliver_signal(Kernel& kernel, Thread& thread) {
-  const bool is_held = thread.is_stalled || thread.process->is_stopped ||
-                       (thread.wait && thread.wait->signal_result == kWaits);
-  const auto info = take_signal(thread, is_held ? kUnblockable : ~thread.mask | kUnblockable);
-  if (info) act_on_signal(kernel, thread, *info);
-  return info.has_value();
+  const auto info = take_signal(thread, deliverable_signals(thread));
+  if (!info) return false;
+  kernel.queues.note_change(thread);
+  act_on_signal(kernel, thread, *info);
+  return true;
 }
 
 void deliver_fault(Kernel& kernel, Thread& thread) {

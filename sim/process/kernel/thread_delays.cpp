@@ -53,6 +53,7 @@ bool ThreadDelays::end(int64_t id) {
         !ends_ns_.contains({thread->parked_until_ns, id}))
       continue;
     thread->parked_until_ns = 0;
+    kernel_.queues.note_change(*thread);
     has_released = true;
   }
   std::erase_if(ends_ns_, [&](const auto& one) { return one.second == id; });
