@@ -30,6 +30,15 @@ def probe_rights():
     show(attempt(os.rename, "d/e", "e"), attempt(os.rename, "d/e", "d/f"))
 
 
+def probe_low_ports():
+    if os.getuid() == 0:
+        os.setuid(1000)
+    first = int(open("/proc/sys/net/ipv4/ip_unprivileged_port_start").read())
+    for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+        show([(attempt(socket.socket(type=kind).bind, ("127.0.0.1", port)) == "EACCES")
+              == (0 < port < first) for port in (0, 1, 1023, 1024)])
+
+
 def probe_times():
     os.mknod("f")
     for change, argument in (os.chmod, 0o644), (os.link, "g"), (os.utime, (-9, -9)):

@@ -282,6 +282,16 @@ class RunningATest(unittest.TestCase):
                          ["/dev/ptmx", "/proc/PID/smaps"])
         self.assertNotIn("lacks", python(code).stderr)
 
+    def test_only_a_command_needs_privileges_for_low_ports(self):
+        code = """
+            import socket
+            for family, ip in (socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1"):
+                for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+                    print(*(attempt(socket.socket(family, kind).bind, (ip, port))
+                            for port in (0, 1, 1023, 1024)))"""
+        self.assertEqual(self.python(code).stdout, "None EACCES EACCES None\n" * 4)
+        self.assertEqual(python(code).stdout, "None None None None\n" * 4)
+
     def test_a_connection_holds_megabytes_unless_its_buffers_are_small(self):
         self.python("""
             import socket

@@ -8,6 +8,7 @@
 //     has_exact_time             no      yes
 //     has_steady_thread_order    no      yes
 //     has_workstation_defaults   no      yes
+//     reserves_low_ports         no      yes
 //     reports_all_lacks          no      yes
 //     ends_with_first_process    no      yes
 //     asks_python_for_stacks     no      yes
@@ -27,6 +28,9 @@ struct MachinePolicies {
   // server that denies unknown names, a disk that is not empty, and files whose extended attributes
   // can be read. A server has to cope without them.
   bool has_workstation_defaults = false;
+  // Ports below 1024 need privileges, if programs run as in the user's shell (copies_real_files).
+  // Otherwise they are free, as in Docker, because a cluster file cannot make its programs root.
+  bool reserves_low_ports = false;
   // A missing file of /proc and a refused resource limit count as lacks at once, and so does any
   // refusal whose error the program quotes. A test may try the very feature that is missing. A
   // server mostly reads such files for its crash report, where a lack would hide the crash.
@@ -42,6 +46,7 @@ inline constexpr MachinePolicies kServerPolicies{};
 inline constexpr MachinePolicies kTestPolicies{.has_exact_time = true,
                                                .has_steady_thread_order = true,
                                                .has_workstation_defaults = true,
+                                               .reserves_low_ports = true,
                                                .reports_all_lacks = true,
                                                .ends_with_first_process = true,
                                                .asks_python_for_stacks = true};

@@ -112,6 +112,8 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       {"/proc/sys/kernel/pid_max", "4194304\n"},
       {"/proc/sys/fs/pipe-max-size", "1048576\n"},
       {"/proc/sys/net/ipv4/ip_local_port_range", "32768\t60999\n"},
+      {"/proc/sys/net/ipv4/ip_unprivileged_port_start",
+       fmt::format("{}\n", kernel.first_unprivileged_port())},
       {"/proc/net/dev", interface_table(kernel)},
       {"/proc/net/if_inet6", "00000000000000000000000000000001 01 80 10 80       lo\n"},
       {"/proc/sys/net/ipv6/bindv6only", "0\n"},

@@ -9,6 +9,11 @@ namespace tally::sim::os {
 struct SocketLayer : FileLayer {
   using FileLayer::FileLayer;
 
+  // As net.ipv4.ip_unprivileged_port_start in Linux.
+  uint16_t first_unprivileged_port() const {
+    return policies().reserves_low_ports && files.copies_real_files() ? 1024 : 0;
+  }
+
   // Fails a call that programs normally do without. If the program fails soon after it has first
   // been refused `what`, and has not met a failing disk since, then that counts as a lack.
   virtual int refuse(const std::string& what, int error) = 0;

@@ -120,6 +120,8 @@ void Socket::bind(SocketName name) {
     require(!is_only || name.version != IpVersion::k4, EINVAL);
     if (!is_only && name.ip == 0 && name.version == IpVersion::k6) name.version = IpVersion::kBoth;
   }
+  if (family == AF_INET && name.port != 0 && name.port < kernel_.first_unprivileged_port())
+    require(kernel_.caller().user.is_privileged(), EACCES);
   asked_name_ = name;
   if (name.is_file()) {
     const Caller process = kernel_.caller();
