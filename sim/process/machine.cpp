@@ -85,6 +85,7 @@ void start_program(Kernel& kernel, int command, const ProgramStart& start) {
     kernel.memory_limit.forget_inherited();
     if (start.image) kernel.files.begin_container(start.image, start.directory);
   }
+  if (command == 0) kernel.files.set_start_folder(start.directory);
   if (kernel.files.copies_real_files() && command == 0) {
     for (const std::string& variable : start.environment) {
       if (variable.starts_with("HOME=")) set_home_directory(kernel, variable.substr(5));

@@ -242,9 +242,59 @@ class RunningATest(unittest.TestCase):
         (self.folder / "f").touch()
         first = self.python(code, "inputs=1")
         (self.folder / "a.hidden").mkdir()
-        os.utime(self.folder / "f", (9, 9))
+        os.utime(self.folder / "f", (9, time.time() + 9999))
         second = self.python(code, "inputs=1")
         self.assertEqual((first.stdout, first.stderr), (second.stdout, second.stderr))
+
+    def write_in_order(self, names, first=1000, step=0.001):
+        for number, name in enumerate(names):
+            (self.folder / name).parent.mkdir(exist_ok=True)
+            (self.folder / name).touch()
+            os.utime(self.folder / name, (0, first + number * step))
+
+    def test_times_keep_their_order_and_nothing_else(self):
+        code = """
+            def order(): print(*sorted(os.listdir("d"), key=lambda n: os.stat("d/" + n).st_mtime))
+            order(), print(os.stat("d/a"), os.stat("d").st_mtime > os.stat("d/a").st_mtime)
+            os.chmod("d/b", 0o700), open("d/b", "a").close(), open("d/c", "a").write("x"), order()
+            open("d/new", "w"), os.utime("d/a", ns=(0, os.stat("d/b").st_mtime_ns - 1)), order()"""
+        self.write_in_order(["unseen", "d/c", "d/b", "d/a"])
+        first = self.python(code, "inputs=1")
+        lines = first.stdout.splitlines()
+        self.assertEqual([lines[0], lines[1][-4:], *lines[2:]],
+                         ["c b a", "True", "b a c", "a b c new"])
+        self.write_in_order(["d/c", "unseen", "d/b", "d/a"], first=99999, step=777)
+        second = self.python(code, "inputs=1")
+        self.assertEqual((first.stdout, first.stderr), (second.stdout, second.stderr))
+
+    def test_thousands_of_times_keep_their_order(self):
+        self.write_in_order(map(str, range(3000)))
+        for order in "range(3000)", "[0, *range(2999, 0, -1)]", "sorted(range(3000), key=str)":
+            self.python(f"""
+                times = {{number: os.stat(str(number)).st_mtime_ns for number in {order}}}
+                assert all(times[number] < times[number + 1] for number in range(2999))""")
+
+    @testing.needs("make")
+    def test_make_rebuilds_what_is_older_than_its_source(self):
+        (self.folder / "Makefile").write_text("built: source.py\n\t@echo rebuilt\n")
+        lists = set()
+        for names, step, expected in ((["built", "source.py"], 0.001, "rebuilt\n"),
+                                      (["source.py", "built"], 0.001, ""),
+                                      (["built", "source.py"], 0, "")):
+            self.write_in_order(names, step=step)
+            result = simulate(["make", "-s"], "test=1", "inputs=1", cwd=self.folder)
+            self.assertEqual(result.stdout, expected)
+            lists.add(re.search(r"make's files by age (\d+)", result.stderr)[1])
+        self.assertEqual(len(lists), 3)
+
+    def test_python_runs_the_same_in_any_order_of_times(self):
+        results = set()
+        for names in ["a.py", "d/b.py", "d/c.py"], ["d/c.py", "a.py", "d/b.py"]:
+            self.write_in_order(names)
+            run([*PYTHON, "-m", "compileall", "-f", self.folder / "d/b.py"])
+            results.add(simulate([PYTHON[0], "-Sc", "import a, d.b, d.c"], "test=1", "inputs=1",
+                                 cwd=self.folder).stderr)
+        self.assertEqual(len(results), 1)
 
     def test_old_bytecode_is_not_used(self):
         for name in "abc":

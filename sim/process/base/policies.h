@@ -8,6 +8,7 @@
 //     has_exact_time             no      yes
 //     has_steady_thread_order    no      yes
 //     has_workstation_defaults   no      yes
+//     orders_file_times          no      yes
 //     reserves_low_ports         no      yes
 //     reports_all_lacks          no      yes
 //     ends_with_first_process    no      yes
@@ -28,6 +29,9 @@ struct MachinePolicies {
   // server that denies unknown names, a disk that is not empty, and files whose extended attributes
   // can be read. A server has to cope without them.
   bool has_workstation_defaults = false;
+  // The times of the user's real files keep their order, so that make rebuilds what it would in
+  // the shell; see FileTimes. Otherwise they are all equal, and no run depends on that order.
+  bool orders_file_times = false;
   // Ports below 1024 need privileges, if programs run as in the user's shell (copies_real_files).
   // Otherwise they are free, as in Docker, because a cluster file cannot make its programs root.
   bool reserves_low_ports = false;
@@ -46,6 +50,7 @@ inline constexpr MachinePolicies kServerPolicies{};
 inline constexpr MachinePolicies kTestPolicies{.has_exact_time = true,
                                                .has_steady_thread_order = true,
                                                .has_workstation_defaults = true,
+                                               .orders_file_times = true,
                                                .reserves_low_ports = true,
                                                .reports_all_lacks = true,
                                                .ends_with_first_process = true,

@@ -46,9 +46,10 @@ struct stat attributes_of(const Call& call, int directory, Text path, int flags)
   if (inode->is_regular() && inode->place == Inode::Place::kDisk) {
     facts.st_blocks = static_cast<blkcnt_t>(inode->blocks.bytes() / 512);
   }
-  facts.st_ctim = to_timespec(inode->changed_ns.value_or(inode->modified_ns));
-  facts.st_mtim = to_timespec(inode->modified_ns);
-  facts.st_atim = to_timespec(inode->accessed_ns.value_or(inode->modified_ns));
+  const int64_t modified_ns = call.kernel.files.modified_ns(*inode);
+  facts.st_ctim = to_timespec(inode->changed_ns.value_or(modified_ns));
+  facts.st_mtim = to_timespec(modified_ns);
+  facts.st_atim = to_timespec(inode->accessed_ns.value_or(modified_ns));
   return facts;
 }
 
@@ -172,8 +173,10 @@ int sys_utimensat(const Call& call, int directory, Text path, Address times, int
     return std::clamp<int64_t>(time.tv_sec, INT32_MIN, 9'000'000'000) * kSecondNs +
            to_ns(timespec{0, time.tv_nsec});
   };
-  inode->accessed_ns = time_at(0, inode->accessed_ns.value_or(inode->modified_ns));
-  inode->modified_ns = time_at(1, inode->modified_ns);
+  const int64_t modified_ns = call.kernel.files.modified_ns(*inode);
+  inode->accessed_ns = time_at(0, inode->accessed_ns.value_or(modified_ns));
+  inode->modified_ns = time_at(1, modified_ns);
+  inode->real_time_ns.reset();
   if (event != 0) name->notify_change(event);
   return 0;
 }

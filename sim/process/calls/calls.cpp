@@ -220,7 +220,7 @@ void Buffers::check_alignment(const OpenFile& file, uint64_t offset) const {
   }
 }
 
-std::string Buffers::gather(const Call& call) const {
+std::string Buffers::gather(const Call& call, bool is_hashed) const {
   require(size() < INT32_MAX, EFAULT);
   std::string bytes(size(), '\0');
   char* next = bytes.data();
@@ -230,7 +230,7 @@ std::string Buffers::gather(const Call& call) const {
   }
   ++call.process.writes.count;
   call.process.writes.bytes += bytes.size();
-  if (!is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
+  if (is_hashed && !is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
   call.show(bytes);
   call.kernel.scheduler.note_progress();
   return bytes;

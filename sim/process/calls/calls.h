@@ -77,7 +77,8 @@ class Buffers {
   size_t size() const;
   // Throws EINVAL if the file has O_DIRECT, and something is no multiple of a sector.
   void check_alignment(const OpenFile& file, uint64_t offset) const;
-  std::string gather(const Call& call) const;
+  // Unless `is_hashed`, the bytes do not count for the digest.
+  std::string gather(const Call& call, bool is_hashed = true) const;
   int64_t scatter(const Call& call, std::string_view bytes) const;
 
  private:

@@ -43,7 +43,10 @@ int64_t write_buffers(const Call& call, int number, const Buffers& buffers, int6
   const FilePtr& file = call.file(number);
   require(file->can_write(), EBADF);
   check_alignment(*file, buffers, offset);
-  std::string bytes = buffers.gather(call);
+  // Otherwise the order of all files' times would matter to every test in Python.
+  const bool has_times =
+      call.kernel.policies().orders_file_times && file->inode && is_bytecode(*file->inode);
+  std::string bytes = buffers.gather(call, /*is_hashed=*/!has_times);
   if (number == 1 || number == 2)
     call.kernel.tell_use(TextUse::Kind::kPrint, call.process, nullptr, number, bytes);
   if (file->type() == S_IFCHR || (offset == kAtPosition && file->type() != S_IFREG)) {

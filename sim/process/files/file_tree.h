@@ -3,6 +3,7 @@
 #pragma once
 
 #include "sim/process/base/container.h"
+#include "sim/process/files/file_times.h"
 #include "sim/process/files/inode.h"
 #include "sim/process/files/shared_volumes.h"
 #include "sim/world/program_record.h"
@@ -46,6 +47,10 @@ class FileTree {
   const std::map<std::string, InodePtr>& list(const InodePtr& directory);
   // REQUIRES: the file is regular.
   std::shared_ptr<RealFd> content(const Inode& file);
+  // The mtime that programs see. Use this in place of Inode::modified_ns.
+  int64_t modified_ns(const Inode& file);
+  // Where the program begins. Its files are the user's, wherever that is.
+  void set_start_folder(const std::string& path) { start_folder_ = path; }
   std::map<std::string, uint64_t> inputs() const;
 
   // These make changes for programs, and tell the volume.
@@ -85,6 +90,7 @@ class FileTree {
   InodePtr add_from_real(const InodePtr& directory, const std::string& name);
   bool is_hidden(const Inode& directory, const std::string& name) const;
   void list_real(const InodePtr& directory);
+  bool has_ordered_time(const Inode& file) const;
   std::string bytecode(const Inode& file, std::string bytes);
   std::shared_ptr<RealFd> real_content(const Inode& file);
 
@@ -121,11 +127,16 @@ class FileTree {
   std::map<std::string, std::string> real_files_read_;  // the real path for each simulated one
   std::map<std::string, uint64_t>
       real_hashes_read_;  // of listings and bytecode, as they were shown
+  std::string start_folder_;
+  FileTimes times_;
+  std::set<std::pair<int64_t, std::string>>
+      make_files_;  // real times and paths that make has asked
 };
 
-// The time of all files whose real time stays hidden: 2020-01-01.
-inline constexpr int64_t kFixedTimeNs = 1'577'836'800'000'000'000;
 inline constexpr const char* kMemoryDirectories[] = {"/tmp", "/var/tmp", "/run", "/dev/shm"};
+
+// True for what Python writes when it has compiled a module. That has the time of the source.
+bool is_bytecode(const Inode& file);
 
 // Returns "" if there is no such file.
 std::string resolved_real_path(const std::string& path);

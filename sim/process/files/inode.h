@@ -104,7 +104,10 @@ struct Inode {
   bool is_link() const { return S_ISLNK(mode); }
   std::string path() const;
   bool is_read_only() const;
-  void note_write(int64_t wall_ns) { changed_ns = modified_ns = wall_ns; }
+  void note_write(int64_t wall_ns) {
+    changed_ns = modified_ns = wall_ns;
+    real_time_ns.reset();
+  }
 
   uint64_t number = 0;
   mode_t mode = 0;
@@ -115,9 +118,10 @@ struct Inode {
   Blocks blocks;
   uint32_t open_count = 0;
   int64_t modified_ns = 0;
-  std::optional<int64_t> changed_ns;   // the ctime, once the file has changed in this run
-  std::optional<int64_t> accessed_ns;  // if it was set; reads leave it alone, as with noatime
-  std::weak_ptr<Inode> parent;         // with `name`: where it was last put
+  std::optional<int64_t> real_time_ns;  // until the file changes; see FileTree::modified_ns()
+  std::optional<int64_t> changed_ns;    // the ctime, once the file has changed in this run
+  std::optional<int64_t> accessed_ns;   // if it was set; reads leave it alone, as with noatime
+  std::weak_ptr<Inode> parent;          // with `name`: where it was last put
   std::string name;
 
   std::map<std::string, InodePtr> entries;   // those of a real directory are added when needed

@@ -24,11 +24,44 @@ bool link_keeps_meaning(const std::string& target, const std::string& resolved,
   return !target.starts_with("/data/");
 }
 
+int64_t modified_ns_of(const struct stat& facts) {
+  constexpr int64_t kSecondsMax = INT64_MAX / kSecondNs - 1;
+  return std::clamp<int64_t>(facts.st_mtim.tv_sec, -kSecondsMax, kSecondsMax) * kSecondNs +
+         facts.st_mtim.tv_nsec;
+}
+
 // Returns 0 if there is no such file.
 int64_t real_time_ns(const std::string& path) {
   struct stat facts {};
   if (stat(path.c_str(), &facts) != 0) return 0;
-  return facts.st_mtim.tv_sec * kSecondNs + facts.st_mtim.tv_nsec;
+  return modified_ns_of(facts);
+}
+
+bool lies_in(const std::string& path, std::string_view folder) {
+  return path.starts_with(folder) && (path.size() == folder.size() || path[folder.size()] == '/');
+}
+
+// The order of these files differs between any two computers.
+bool is_installed(const std::string& path) {
+  const auto is_in = [&](std::initializer_list<std::string_view> folders) {
+    return std::ranges::any_of(folders, [&](auto folder) { return lies_in(path, folder); });
+  };
+  return is_in({"/usr", "/etc", "/bin", "/sbin", "/lib", "/lib64"}) &&
+         !is_in({"/usr/src", "/usr/local/src"});
+}
+
+// Such as ~/.pyenv and ~/.cargo, unless `start` lies in it too.
+bool is_in_other_hidden_folder(const std::string& path, const std::string& start) {
+  for (size_t at = 0; (at = path.find("/.", at)) != path.npos;) {
+    at = path.find('/', at + 1);
+    if (at != path.npos && !lies_in(start, path.substr(0, at))) return true;
+  }
+  return false;
+}
+
+bool is_make(std::string_view program) {
+  program.remove_prefix(program.rfind('/') + 1);
+  return program == "make" || program == "gmake" || program == "ninja";
 }
 
 uint64_t hash_real_file(const std::string& path) {
@@ -120,6 +153,7 @@ InodePtr FileTree::add_real(const InodePtr& directory, const std::string& name,
   if (!inode->is_directory()) inode->size = static_cast<uint64_t>(facts.st_size);
   // Python and Java compare the times of installed files with those in their caches.
   if (mount.empty() && inode->is_regular()) inode->modified_ns = facts.st_mtime * kSecondNs;
+  if (!mount.empty() || copies_real_files()) inode->real_time_ns = modified_ns_of(facts);
   if (copies_real_files()) show_as_copy(*inode, facts);
   if (directory->place == Inode::Place::kShared) inode->place = Inode::Place::kShared;
   return inode;
@@ -167,15 +201,41 @@ void FileTree::prepare_shared_mapping(const InodePtr& file) {
   file->has_shared_real_mapping = true;
 }
 
+bool FileTree::has_ordered_time(const Inode& file) const {
+  if (!file.real_time_ns || !kernel_.policies().orders_file_times) return false;
+  const std::string path = file.path();
+  // The time of these folders changes when a sweep writes its results.
+  if (file.is_directory() && lies_in(start_folder_, path)) return false;
+  if (!file.real_mount.empty() || lies_in(path, start_folder_)) return true;
+  return !is_installed(path) && !is_in_other_hidden_folder(path, start_folder_);
+}
+
+int64_t FileTree::modified_ns(const Inode& file) {
+  if (!has_ordered_time(file)) return file.modified_ns;
+  if (kernel_.has_caller() && is_make(kernel_.caller().program))
+    make_files_.emplace(*file.real_time_ns, file.path());
+  const int64_t shown_ns = times_.shown_ns(*file.real_time_ns);
+  if (times_.is_exhausted()) kernel_.lacks.try_emplace("the order of so many times of files", 1);
+  return shown_ns;
+}
+
+bool is_bytecode(const Inode& file) {
+  const InodePtr folder = file.parent.lock();
+  return folder && folder->name == "__pycache__";
+}
+
 // Python's bytecode records the time of its source, which mounts and copies hide. So this puts the
 // shown time there if the real one fits, and 0 otherwise. No real time gets into the run.
 std::string FileTree::bytecode(const Inode& file, std::string bytes) {
   struct {
     uint32_t magic, flags, source_seconds;
   } head{};
-  if (bytes.size() < sizeof head) return bytes;
-  std::memcpy(&head, bytes.data(), sizeof head);
-  if (head.flags != 0) return bytes;  // it records a hash instead
+  if (bytes.size() >= sizeof head) std::memcpy(&head, bytes.data(), sizeof head);
+  // With flags, it records a hash instead.
+  if (bytes.size() < sizeof head || head.flags != 0) {
+    real_hashes_read_[file.path()] = hash_bytes(bytes, 0);
+    return bytes;
+  }
   const std::string name = file.name.substr(0, file.name.find('.')) + ".py";
   const InodePtr source = find(file.parent.lock(), "../" + name).inode;
   const int64_t source_ns = source ? real_time_ns(source->real_path) : 0;
@@ -183,8 +243,15 @@ std::string FileTree::bytecode(const Inode& file, std::string bytes) {
   const bool is_fresh = source && !source->real_path.empty() &&
                         head.source_seconds == source_ns / kSecondNs &&
                         source_ns <= real_time_ns(file.real_path);
-  head.source_seconds = is_fresh ? static_cast<uint32_t>(source->modified_ns / kSecondNs) : 0;
-  return bytes.replace(0, sizeof head, bytes_of(head));
+  const auto set_time = [&](int64_t ns) {
+    head.source_seconds = static_cast<uint32_t>(ns / kSecondNs);
+    bytes.replace(0, sizeof head, bytes_of(head));
+  };
+  // As an input, the file must not depend on the order of times.
+  set_time(is_fresh ? source->modified_ns : 0);
+  real_hashes_read_[file.path()] = hash_bytes(bytes, 0);
+  if (is_fresh) set_time(modified_ns(*source));
+  return bytes;
 }
 
 std::shared_ptr<RealFd> FileTree::real_content(const Inode& file) {
@@ -195,7 +262,6 @@ std::shared_ptr<RealFd> FileTree::real_content(const Inode& file) {
   if ((!file.real_mount.empty() || copies_real_files()) &&
       path.ends_with("/__pycache__/" + file.name) && path.ends_with(".pyc")) {
     const std::string bytes = bytecode(file, RealFd(number).read(0, file.size));
-    real_hashes_read_[path] = hash_bytes(bytes, 0);
     return std::make_shared<RealFd>(RealFd::in_memory(bytes));
   }
   real_files_read_[path] = file.real_path;
@@ -205,6 +271,13 @@ std::shared_ptr<RealFd> FileTree::real_content(const Inode& file) {
 std::map<std::string, uint64_t> FileTree::inputs() const {
   std::map<std::string, uint64_t> all = real_hashes_read_;
   for (const auto& [path, real_path] : real_files_read_) all[path] = hash_real_file(real_path);
+  // Nearly every program asks for times, but few use them. So only for make is their order an
+  // input.
+  uint64_t hash = 0;
+  std::optional<int64_t> last_ns;
+  for (const auto& [real_ns, path] : make_files_)
+    hash = hash_bytes(path + (std::exchange(last_ns, real_ns) == real_ns ? "=" : ">"), hash);
+  if (last_ns) all["the list of make's files by age"] = hash;
   return all;
 }
 
