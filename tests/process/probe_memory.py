@@ -2,7 +2,9 @@
 
 import ctypes
 import os
+import resource
 import struct
+import sys
 
 from probe import attempt, call, run_all, show, start, status_of
 
@@ -49,6 +51,25 @@ def probe_the_heap():
     end = call("brk", 0)
     new(end + 8 * PAGE, 1)
     show([call("brk", one) - end for one in (end + 5, 1, -1, end + 9 * PAGE, end + PAGE, end)])
+
+
+def probe_the_stack():
+    dive = """if 1:
+        import ctypes, resource, sys
+        lines = [line for line in open("/proc/self/maps") if "[stack]" in line]
+        end = int(lines[0].split()[0].split("-")[1], 16)
+        if sys.argv[2:]:
+            resource.setrlimit(resource.RLIMIT_STACK, (int(sys.argv[2]) << 20, -1))
+        ctypes.memset(end - (int(sys.argv[1]) << 20), 0, 1)"""
+
+    def reaches(limit_mb, *arguments):
+        def run():
+            resource.setrlimit(resource.RLIMIT_STACK, (max(limit_mb << 20, -1), -1))
+            os.execv(sys.executable, [sys.executable, "-Sc", dive, *map(str, arguments)])
+        return status_of(start(run))
+
+    show([reaches(limit, depth) for limit in (2, 8, 64, 512) for depth in (limit - 1, limit + 1)],
+         reaches(-1, 1000), reaches(8, 63, 64), reaches(8, 65, 64))
 
 
 def probe_bad_programs():

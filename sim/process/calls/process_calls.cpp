@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 
 #include "sim/process/calls/calls.h"
+#include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
 namespace {
@@ -191,6 +192,9 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
       return call.kernel.refuse(what, EPERM);
     }
     process.limits[resource] = given;
+    Thread* thread = resource == RLIMIT_STACK ? call.kernel.last_thread_of(process) : nullptr;
+    if (thread != nullptr)
+      thread->task->space().grow_stack(*thread->task, stack_bytes_of(call.kernel, process));
   }
   return call.give(old, before);
 }

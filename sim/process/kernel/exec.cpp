@@ -54,7 +54,7 @@ void write_first_stack(Kernel& kernel, Thread& thread, std::map<uint64_t, uint64
   constexpr uint64_t kSpareBytes = 18;  // Linux has a null pointer and a short path there
   Process& process = *thread.process;
   const User& user = process.user;
-  uint64_t top = kStack.end - kSpareBytes;
+  uint64_t top = kStackEnd - kSpareBytes;
   const auto push = [&](const std::string& bytes, uint64_t alignment = 1) {
     thread.task->write(top = (top - bytes.size()) & -alignment, bytes);
     return top;
@@ -102,6 +102,12 @@ uint64_t bytes_on_stack(const std::vector<std::string>& texts) {
 
 }  // namespace
 
+uint64_t stack_bytes_of(const Kernel& kernel, const Process& process) {
+  constexpr uint64_t kStackBytesMax = uint64_t{64} << 30;  // leaves the sanitizers their layouts
+  return std::min<uint64_t>(
+      {process.limit(RLIMIT_STACK).rlim_cur, kernel.options.memory_bytes, kStackBytesMax});
+}
+
 void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
              std::vector<std::string> arguments, const std::vector<std::string>& environment) {
   Process& process = *thread.process;
@@ -121,7 +127,10 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   }
   const Executable program = read_program(kernel, content);
   const std::optional<Executable> loader = read_loader(kernel, process, program.loader_path);
-  require(bytes_on_stack(arguments) + bytes_on_stack(environment) <= kStack.size() / 4, E2BIG);
+  const uint64_t stack_bytes = stack_bytes_of(kernel, process);
+  const uint64_t text_bytes = bytes_on_stack(arguments) + bytes_on_stack(environment);
+  // As bprm_stack_limits() in Linux.
+  require(text_bytes <= std::clamp<uint64_t>(stack_bytes / 4, 128 << 10, 6 << 20), E2BIG);
   Tracee& task = *thread.task;
   kernel.mapped_files.add(content, file->name);
   kernel.mapped_files.add(kernel.clock_file());
@@ -137,7 +146,8 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   process.program = file->path();
   process.arguments = std::move(arguments);
   process.environment = environment;
-  write_first_stack(kernel, thread, load(task, program, loader));
+  write_first_stack(kernel, thread,
+                    load(task, program, loader, std::max(stack_bytes, text_bytes + kPageBytes)));
   process.memory_id = kernel.new_memory_id();
   process.has_shared_memory = false;
   process.aio_contexts.clear();

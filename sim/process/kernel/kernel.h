@@ -212,6 +212,8 @@ std::vector<Module> modules_of(const Kernel& kernel, const Tracee& task);
 std::string call_name(uint64_t number);
 
 // ---- exec.cpp
+// What RLIMIT_STACK gives the main thread. No stack is larger than the machine's memory.
+uint64_t stack_bytes_of(const Kernel& kernel, const Process& process);
 // Replaces the program of the thread's process by `file`, which was named `path`.
 void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
              std::vector<std::string> arguments, const std::vector<std::string>& environment);

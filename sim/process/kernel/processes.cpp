@@ -3,6 +3,7 @@
 
 #include "core/check.h"
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
 
@@ -38,7 +39,7 @@ rlimit Process::limit(int resource) const {
   if (const auto set = limits.find(resource); set != limits.end()) return set->second;
   switch (resource) {
     case RLIMIT_NOFILE: return {16384, 65536};
-    case RLIMIT_STACK: return {8 << 20, 8 << 20};
+    case RLIMIT_STACK: return {kUsualStackBytes, RLIM_INFINITY};
     case RLIMIT_CORE: return {0, RLIM_INFINITY};
     default: return {RLIM_INFINITY, RLIM_INFINITY};
   }

@@ -11,10 +11,12 @@
 namespace tally::sim::os {
 namespace {
 
-constexpr uint64_t kMappingsTop = 0x7fff'f7ff'f000;
+// Linux leaves at least the first for the stack, and the second empty below it.
+constexpr uint64_t kStackRoomBytesMin = 128 << 20;
+constexpr uint64_t kStackGuardBytes = 1 << 20;
 
 bool fits(uint64_t address, uint64_t size) {
-  return size <= kStack.end && address <= kStack.end - size;
+  return size <= kStackEnd && address <= kStackEnd - size;
 }
 
 // Only some processors can keep a program from reading its code.
@@ -32,9 +34,9 @@ int64_t unless_exhausted(int64_t result) {
 
 }  // namespace
 
-AddressSpace::AddressSpace() {
+AddressSpace::AddressSpace() : mappings_end_(kStackEnd - kStackRoomBytesMin) {
   free_.add({kLowestAddress, kRuntimeAddress});
-  free_.add({kRuntimeEnd, kStack.end});
+  free_.add({kRuntimeEnd, kStackEnd});
 }
 
 bool AddressSpace::answer_call(Tracee& task) {
@@ -64,7 +66,7 @@ bool AddressSpace::answer_call(Tracee& task) {
 }
 
 uint64_t AddressSpace::place(uint64_t size, bool is_aligned) const {
-  const auto end = free_.highest_end(is_aligned ? size + kHugePageBytes : size, kMappingsTop);
+  const auto end = free_.highest_end(is_aligned ? size + kHugePageBytes : size, mappings_end_);
   require(end.has_value(), ENOMEM);
   return (*end - size) & -(is_aligned ? kHugePageBytes : kPageBytes);
 }
@@ -106,7 +108,7 @@ int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file,
 
   const std::optional<Patches> patches = is_code && is_of_file ? patches_of(*file) : std::nullopt;
   take(range, shares_file || patches);
-  if ((flags & MAP_GROWSDOWN) != 0) keep_empty({address - kStack.size(), address});
+  if ((flags & MAP_GROWSDOWN) != 0) keep_empty({address - kUsualStackBytes, address});
   if (is_code && !patches) generated.guard(task, range, protection);
   for (const auto& [at, byte] : patches.value_or(Patches())) {
     if (at - offset < range.size()) breakpoints.patch(task, address + at - offset, byte);
@@ -124,9 +126,9 @@ int64_t AddressSpace::unmap(Tracee& task, uint64_t address, uint64_t size) {
 int64_t AddressSpace::protect(Tracee& task, uint64_t address, uint64_t size, uint64_t protection) {
   require(fits(address, size), ENOMEM);
   Range range{address, address + page_up(size)};
-  if ((protection & PROT_GROWSDOWN) != 0 && address >= kStack.begin) {  // it has already grown
-    range.begin = kStack.begin;
-    protection &= ~uint64_t{PROT_GROWSDOWN};
+  if ((protection & PROT_GROWSDOWN) != 0 && address >= stack_.begin) {  // it has already grown
+    range.begin = stack_.begin;
+    stack_protection_ = protection &= ~uint64_t{PROT_GROWSDOWN};
   }
   protection = with_readable_code(protection);
   const int64_t result = task.inject(SYS_mprotect, {range.begin, range.size(), protection});
@@ -179,6 +181,22 @@ uint64_t AddressSpace::move_break(Tracee& task, uint64_t address) {
   if (to > from) map(task, {from, to - from, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS});
   if (to < from) unmap(task, to, from - to);
   return heap_.end = address;
+}
+
+void AddressSpace::begin_stack(Tracee& task, uint64_t size, uint64_t protection) {
+  mappings_end_ = std::min(mappings_end_, kStackEnd - page_up(size) - kStackGuardBytes);
+  stack_protection_ = protection;
+  grow_stack(task, size);
+}
+
+void AddressSpace::grow_stack(Tracee& task, uint64_t size) {
+  const uint64_t floor =
+      std::max(mappings_end_, free_.around(stack_.begin - 1).value_or(stack_).begin);
+  const uint64_t begin = std::max(kStackEnd - page_up(size), floor + kStackGuardBytes);
+  if (begin >= stack_.begin) return;
+  constexpr uint64_t kFlags = MAP_PRIVATE | MAP_FIXED | MAP_ANONYMOUS;
+  must_succeed(map(task, {begin, stack_.begin - begin, stack_protection_, kFlags}), "map a stack");
+  stack_.begin = begin;
 }
 
 void AddressSpace::take(Range range, bool is_settled) {

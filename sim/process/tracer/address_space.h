@@ -10,7 +10,8 @@ namespace tally::sim::os {
 // The layout is that of a recent Linux without randomisation, so addresses look as they do in gdb.
 inline constexpr uint64_t kLowestAddress = 0x1'0000;
 inline constexpr uint64_t kProgramAddress = 0x5555'5555'4000;  // unless the program has its own
-inline constexpr Range kStack{0x7fff'ff7f'f000, 0x7fff'ffff'f000};
+inline constexpr uint64_t kStackEnd = 0x7fff'ffff'f000;
+inline constexpr uint64_t kUsualStackBytes = 8 << 20;
 inline constexpr uint64_t kHugePageBytes = 2 << 20;  // Linux aligns large mappings to this
 
 class AddressSpace {
@@ -29,6 +30,12 @@ class AddressSpace {
   uint64_t place(uint64_t size, bool is_aligned) const;
   void keep_empty(Range range) { free_.remove(range); }
   void begin_heap(uint64_t address) { heap_ = {address, address}; }
+  // Maps all of the main thread's stack, because it would not grow when we write the frame of a
+  // signal. As in Linux, a large stack moves the other mappings down, so call this first.
+  void begin_stack(Tracee& task, uint64_t size, uint64_t protection);
+  // Follows a higher RLIMIT_STACK, as far as the other mappings leave room.
+  void grow_stack(Tracee& task, uint64_t size);
+  Range stack() const { return stack_; }
 
   Breakpoints breakpoints;
   GeneratedCode generated;
@@ -45,6 +52,9 @@ class AddressSpace {
   // Code here needs no guard: its file has told us all patches, or a patch would change that file.
   Ranges settled_;
   Range heap_;
+  Range stack_{kStackEnd, kStackEnd};
+  uint64_t stack_protection_ = 0;
+  uint64_t mappings_end_;  // place() stays below this
 };
 
 }  // namespace tally::sim::os

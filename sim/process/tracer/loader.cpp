@@ -93,11 +93,11 @@ Executable::Executable(std::shared_ptr<RealFd> content, int error)
 }
 
 std::map<uint64_t, uint64_t> load(Tracee& task, const Executable& program,
-                                  const std::optional<Executable>& loader) {
+                                  const std::optional<Executable>& loader, uint64_t stack_bytes) {
   constexpr uint64_t kVdsoBytes = 8 * kPageBytes;  // of Linux, whose layout we keep
   AddressSpace& space = task.space();
-  // All of it: a stack would not grow when we write the frame of a signal.
-  map_fixed(task, kStack, PROT_READ | PROT_WRITE | (program.executes_stack ? PROT_EXEC : 0));
+  space.begin_stack(task, stack_bytes,
+                    PROT_READ | PROT_WRITE | (program.executes_stack ? PROT_EXEC : 0));
   const uint64_t bias = map_executable(task, program, loader.has_value());
   const uint64_t loaders_bias = loader ? map_executable(task, *loader, false) : 0;
   const uint64_t vdso = space.place(kVdsoBytes, false);

@@ -25,6 +25,6 @@ struct Executable {
 // Also maps the stack and sets rip. Returns the entries of the auxiliary vector that say where
 // things are.
 std::map<uint64_t, uint64_t> load(Tracee& task, const Executable& program,
-                                  const std::optional<Executable>& loader);
+                                  const std::optional<Executable>& loader, uint64_t stack_bytes);
 
 }  // namespace tally::sim::os

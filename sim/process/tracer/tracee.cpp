@@ -163,7 +163,7 @@ void Tracee::exec(const RealFd& clock_page) {
   space_ = std::make_shared<AddressSpace>();
   // Where the processor can, it also traps a CPUID that has escaped our patches.
   const auto [result, count] = inject_all({{SYS_munmap, {0, kRuntimeAddress}},
-                                           {SYS_munmap, {kRuntimeEnd, kStack.end - kRuntimeEnd}},
+                                           {SYS_munmap, {kRuntimeEnd, kStackEnd - kRuntimeEnd}},
                                            {SYS_arch_prctl, {ARCH_SET_CPUID, 0}}});
   if (count < 2) must_succeed(result, "remove the stack and the vDSO of Linux");
   must_succeed(map(clock_page, true,

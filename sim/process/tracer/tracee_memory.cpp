@@ -102,9 +102,9 @@ uint64_t Tracee::own_bytes() const {
 std::vector<Mapping> Tracee::mappings() const {
   std::vector<Mapping> all;
   for (Mapping& one : real_mappings(false)) {
-    if (one.begin >= kStack.end) break;  // only some kernels have [vsyscall]
+    if (one.begin >= kStackEnd) break;  // only some kernels have [vsyscall]
     // Linux names what lies where its own heap and stack have been.
-    if (one.inode == 0) one.name = one.end > kStack.begin ? "[stack]" : "";
+    if (one.inode == 0) one.name = one.end > space_->stack().begin ? "[stack]" : "";
     if (one.begin == kRuntimeAddress) one = {one.begin, one.end, 0, 0, one.permissions, "", ""};
     space_->generated.add_as_wanted(std::move(one), all);
   }
