@@ -1,12 +1,13 @@
 """Private memory, and files that cannot be executed."""
 
 import ctypes
+import mmap
 import os
 import resource
 import struct
 import sys
 
-from probe import attempt, call, run_all, show, start, status_of
+from probe import attempt, call, run_all, show, start, status_of, words
 
 PAGE, BASE = 4096, 1 << 40
 ANONYMOUS, FIXED, NO_REPLACE = 0x22, 0x10, 0x100000
@@ -51,6 +52,59 @@ def probe_the_heap():
     end = call("brk", 0)
     new(end + 8 * PAGE, 1)
     show([call("brk", one) - end for one in (end + 5, 1, -1, end + 9 * PAGE, end + PAGE, end)])
+
+
+def line_at(address):
+    """Returns the size, the rights, the offset and the name that /proc/self/maps has."""
+    for line in open("/proc/self/maps"):
+        ends, rights, offset, _, _, *name = line.split(None, 5)
+        begin, end = (int(one, 16) for one in ends.split("-"))
+        if begin <= address < end:
+            return end - begin, rights, offset, "".join(name).strip().replace(os.getcwd(), ".")
+
+
+def probe_the_names_of_mappings():
+    file = os.open("a b", os.O_CREAT | os.O_RDWR)
+    os.ftruncate(file, 9 * PAGE)
+    call("mmap", BASE, 4 * PAGE, 3, 1 | FIXED, file, PAGE)
+    call("mprotect", BASE + PAGE, PAGE, 1), new(BASE + 2 * PAGE, PAGE, FIXED)
+    show([line_at(BASE + page * PAGE) for page in range(5)])
+    line = next(line for line in open("/proc/self/maps") if "a b" in line)
+    show(line.index("/"), int(line.split()[4]) == os.fstat(file).st_ino)
+    os.rename("a b", "c\n"), call("mremap", BASE + 3 * PAGE, PAGE, 2 * PAGE, 3, 2 * BASE)
+    show(line_at(2 * BASE), line_at(BASE + 3 * PAGE), os.remove("c\n"), line_at(BASE))
+    memory = os.memfd_create("m")
+    os.ftruncate(memory, PAGE)
+    for one in mmap.mmap(-1, PAGE), mmap.mmap(memory, PAGE):
+        show(line_at(ctypes.addressof(ctypes.c_char.from_buffer(one))))
+    names = {line.split()[-1] for line in open("/proc/self/maps")}
+    show(names >= {"[heap]", "[stack]", "[vdso]", os.path.realpath(sys.executable)},
+         any("/ld-linux" in name for name in names))
+    show(line_at(ctypes.cast(ctypes.CDLL(None).getpid, ctypes.c_void_p).value))
+
+
+def probe_segments():
+    def facts():
+        out = words()
+        return call("shmctl", segment, 2, out) or (out[0] & 0xffffffff == key, oct(out[2] >> 32),
+                                                   out[6], out[11])
+
+    if os.getuid() == 0:
+        os.setuid(1000)
+    key = 0x7a110000 + os.getpid() % 0x10000
+    segment = call("shmget", key, 3 * PAGE, 0o3600)
+    first = call("shmat", segment, 0, 0)
+    ctypes.memmove(first, b"kept", 4)
+    show(facts(), call("shmctl", segment, 0, 0), facts(), call("shmget", key, 0, 0))
+    show(call("shmat", segment, BASE + 1, 0), call("shmat", segment, BASE + 1, 0o20000),
+         call("shmat", segment, BASE, 0), ctypes.string_at(BASE), facts())
+    show(line_at(BASE)[3] == f"/SYSV{key:08x} (deleted)", status_of(start(lambda: show(facts()))))
+    call("munmap", BASE + PAGE, PAGE)
+    show(facts(), call("shmdt", BASE + 2 * PAGE), call("shmdt", BASE), line_at(BASE + 2 * PAGE))
+    show(call("shmdt", new(BASE, 1)), call("shmctl", segment, 1, words(os.getuid() << 32, 0, 0o400 << 32)))
+    show(call("shmat", segment, 0, 0), call("shmat", segment, BASE, 0o50000), line_at(BASE)[1])
+    show(call("shmdt", first), facts(), call("munmap", BASE, 3 * PAGE), facts())
+    show(call("shmat", segment, 0, 0), call("shmget", 0, 0, 0o600))
 
 
 def probe_the_stack():

@@ -175,6 +175,7 @@ void add_path_calls(CallTable& table);
 void add_poll_calls(CallTable& table);
 void add_process_calls(CallTable& table);
 void add_scheduling_calls(CallTable& table);
+void add_segment_calls(CallTable& table);
 void add_signal_calls(CallTable& table);
 void add_socket_calls(CallTable& table);
 void add_time_calls(CallTable& table);

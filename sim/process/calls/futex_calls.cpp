@@ -2,13 +2,15 @@
 #include <linux/futex.h>
 
 #include "sim/process/calls/calls.h"
+#include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
 namespace {
 
 FutexKey futex_key(const Kernel& kernel, const Thread& thread, Address address, bool is_private) {
   require(address % 4 == 0, EINVAL);
-  if (!is_private && thread.process->has_shared_memory) {
+  if (!is_private && thread.process->has_shared_memory &&
+      thread.task->space().origins().at(address)) {
     for (const Mapping& mapping : thread.task->mappings()) {
       if (address < mapping.begin || address >= mapping.end || !mapping.is_shared()) continue;
       // A copy of the machine has other inodes, but the same addresses.

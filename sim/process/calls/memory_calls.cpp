@@ -1,10 +1,6 @@
-// Mappings of files, and memory that processes share. AddressSpace answers for private memory.
+// Mappings of files, and anonymous shared memory. AddressSpace answers for private memory.
 #include <sys/mman.h>
-#include <sys/shm.h>
 #include <sys/syscall.h>
-
-#include <cstring>
-#include <set>
 
 #include "sim/process/calls/calls.h"
 #include "sim/process/tracer/address_space.h"
@@ -31,7 +27,8 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
     require(memory->resize(size + -size % kPageBytes) == 0, ENOMEM);
     call.kernel.mapped_files.add(memory);
     arguments[5] = offset % kPageBytes;
-    return call.task.space().map(call.task, arguments, memory.get(), true);
+    return call.task.space().map(call.task, arguments, memory.get(), true,
+                                 MappingOrigin::named("/dev/zero (deleted)"));
   }
   const auto file = call.file<PlainFile>(number, ENODEV);
   require(file->content != nullptr, ENODEV);
@@ -49,7 +46,8 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
     file->inode->stored.errors_seen_by_mappings = file->seen_error_count;
     call.kernel.volume.watch_mapping(file->inode);
   }
-  return call.task.space().map(call.task, arguments, file->content.get(), may_write);
+  return call.task.space().map(call.task, arguments, file->content.get(), may_write,
+                               MappingOrigin::of(file->inode));
 }
 
 std::optional<Mapping> mapping_at(const Call& call, Address address) {
@@ -115,61 +113,6 @@ int sys_memfd_create(const Call& call, Text name, int flags) {
                           flags & int{MFD_CLOEXEC});
 }
 
-// ---- The shared memory of System V
-
-SharedSegment& shared_segment(const Call& call, int id) {
-  require(call.kernel.shared_segments.contains(id), EINVAL);
-  return call.kernel.shared_segments[id];
-}
-
-int sys_shmget(const Call& call, int key, size_t size, int flags) {
-  for (const auto& [id, segment] : call.kernel.shared_segments) {
-    if (key == IPC_PRIVATE || segment.key != key) continue;
-    require((flags & IPC_CREAT) == 0 || (flags & IPC_EXCL) == 0, EEXIST);
-    return size <= segment.file->size ? id : -EINVAL;
-  }
-  require(key == IPC_PRIVATE || (flags & IPC_CREAT) != 0, ENOENT);
-  require((flags & SHM_HUGETLB) == 0, ENOMEM);
-  const InodePtr file = call.kernel.files.make(Inode::Place::kMemory, S_IFREG | 0600);
-  call.kernel.files.resize(file, size);
-  const int id = static_cast<int>(file->number);
-  call.kernel.shared_segments[id] = {key, file};
-  return id;
-}
-
-int64_t sys_shmat(const Call& call, int id, Address address, int flags) {
-  const Inode& file = *shared_segment(call, id).file;
-  call.process.has_shared_memory = true;
-  const uint64_t protection = PROT_READ | ((flags & SHM_RDONLY) != 0 ? 0 : PROT_WRITE);
-  const uint64_t how = MAP_SHARED | (address != 0 ? MAP_FIXED_NOREPLACE : 0);
-  call.kernel.mapped_files.add(file.data);
-  return call.task.space().map(call.task, {address, file.size, protection, how}, file.data.get(),
-                               true);
-}
-
-int64_t sys_shmctl(const Call& call, int id, int command, Address out) {
-  const SharedSegment segment = shared_segment(call, id);
-  if (command == IPC_RMID) {
-    call.kernel.shared_segments.erase(id);
-    return 0;
-  }
-  if (command != IPC_STAT) call.kernel.lack(fmt::format("shmctl {}", command), EINVAL);
-  shmid_ds facts;
-  std::memset(&facts, 0, sizeof facts);
-  const Owner owner = call.process.user.owner_of(*segment.file);
-  facts.shm_perm.uid = facts.shm_perm.cuid = owner.user;
-  facts.shm_perm.gid = facts.shm_perm.cgid = owner.group;
-  facts.shm_segsz = segment.file->size;
-  const uint64_t number = segment.file->data->inode_number();
-  for (const auto& thread : call.kernel.threads()) {
-    if (!thread->task || thread->tid != thread->process->pid) continue;
-    for (const Mapping& mapping : thread->task->mappings()) {
-      facts.shm_nattch += mapping.inode == number && mapping.is_shared();
-    }
-  }
-  return call.give(out, facts);
-}
-
 }  // namespace
 
 void add_memory_calls(CallTable& table) {
@@ -178,14 +121,6 @@ void add_memory_calls(CallTable& table) {
   table.add("madvise", sys_madvise);
   table.add("mincore", sys_mincore);
   table.add("memfd_create", sys_memfd_create);
-  table.add("shmget", sys_shmget);
-  table.add("shmat", sys_shmat);
-  table.add("shmctl", sys_shmctl);
-  table.add("shmdt", [](const Call& call, Address address) {
-    const std::optional<Mapping> mapping = mapping_at(call, address);
-    require(mapping && mapping->begin == address, EINVAL);
-    return call.task.space().unmap(call.task, address, mapping->end - address);
-  });
 }
 
 }  // namespace tally::sim::os

@@ -41,10 +41,13 @@ std::optional<Executable> read_loader(Kernel& kernel, const Process& process,
         stat(path.c_str(), &facts) != 0 || !S_ISREG(facts.st_mode))
       throw;
     const long number = must(open(path.c_str(), O_RDONLY | O_CLOEXEC), "read " + path);
-    return Executable(std::make_shared<RealFd>(number), ELIBBAD);
+    Executable hidden(std::make_shared<RealFd>(number), ELIBBAD);
+    hidden.origin = MappingOrigin::named(path);
+    return hidden;
   }
   require(file->is_regular(), EACCES);
-  const Executable loader(kernel.files.content(*file), ELIBBAD);
+  Executable loader(kernel.files.content(*file), ELIBBAD);
+  loader.origin = MappingOrigin::of(file);
   kernel.mapped_files.add(loader.file, file->name);
   return loader;
 }
@@ -125,7 +128,8 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
     arguments.insert(arguments.begin(), words.begin(), words.end());
     file = kernel.files.existing(process.directory, kernel.interpreter = script);
   }
-  const Executable program = read_program(kernel, content);
+  Executable program = read_program(kernel, content);
+  program.origin = MappingOrigin::of(file);
   const std::optional<Executable> loader = read_loader(kernel, process, program.loader_path);
   const uint64_t stack_bytes = stack_bytes_of(kernel, process);
   const uint64_t text_bytes = bytes_on_stack(arguments) + bytes_on_stack(environment);

@@ -40,9 +40,20 @@ struct Command {
   std::optional<ProgramExit> exit{};
 };
 
+// Shared memory of System V.
 struct SharedSegment {
+  // Each mapping of the segment, in any process, holds one reference to `origin`.
+  uint64_t attach_count() const { return static_cast<uint64_t>(origin.use_count() - 1); }
+
   int key;
-  InodePtr file;
+  InodePtr file;  // also has the owner and the rights
+  OriginPtr origin;
+  Owner creator;
+  int creator_pid;
+  int last_pid = 0;  // that has called shmat() or shmdt()
+  int64_t attached_s = 0;
+  int64_t detached_s = 0;
+  bool is_removed = false;  // it has no key any more, and ends with its last mapping
 };
 
 // What the seed chooses once for a machine.
@@ -168,8 +179,8 @@ struct Kernel final : SocketLayer {
   // ---- signals.cpp
   uint64_t signal_count = 0;  // of all that were ever queued; the edges of a signalfd
 
-  // ---- memory_calls.cpp
-  std::map<int, SharedSegment> shared_segments;  // by their ids
+  // ---- segment_calls.cpp
+  std::map<int, SharedSegment> shared_segments;  // by their ids; some may have ended
 
  private:
   // ---- kernel.cpp
@@ -190,10 +201,11 @@ struct Kernel final : SocketLayer {
 // The kernels of all machines of this process.
 std::vector<Kernel*>& all_kernels();
 
-// ---- system_files.cpp and proc_files.cpp
+// ---- system_files.cpp, proc_files.cpp and proc_maps.cpp
 void add_system_files(Kernel& kernel);
 // Runs before each lookup in /proc (proc_files.cpp).
 void refresh_proc(Kernel& kernel, const InodePtr& proc);
+std::string maps_text(const Tracee& task);
 // Java and others take the home directory from /etc/passwd, and not from $HOME.
 void set_home_directory(Kernel& kernel, const std::string& path);
 

@@ -4,6 +4,21 @@
 
 namespace tally::sim::os {
 
+OriginPtr MappingOrigin::of(const InodePtr& file) {
+  return std::make_shared<MappingOrigin>(
+      MappingOrigin{file->path(), file, static_cast<uint64_t>(file->place), file->number});
+}
+
+OriginPtr MappingOrigin::named(std::string path) {
+  return std::make_shared<MappingOrigin>(MappingOrigin{std::move(path)});
+}
+
+std::string MappingOrigin::name() const {
+  if (inode_number == 0) return first_path;
+  const InodePtr now = file.lock();
+  return (now ? now->path() : first_path) + (now && now->link_count > 0 ? "" : " (deleted)");
+}
+
 MappedFile* MappedFiles::add(const std::shared_ptr<RealFd>& data, const std::string& name) {
   if (!data->is_in_memory()) return nullptr;
   // munmap() does not reach the kernel, so we look from time to time which files are still mapped.

@@ -3,10 +3,25 @@
 #pragma once
 
 #include "sim/process/files/inode.h"
+#include "sim/process/tracer/origins.h"
 
 namespace tally::sim::os {
 
 struct Kernel;
+
+// What /proc/PID/maps says about a mapping of any file.
+struct MappingOrigin {
+  static OriginPtr of(const InodePtr& file);
+  // For memory that has no inode.
+  static OriginPtr named(std::string path);
+  // The path that the file has now.
+  std::string name() const;
+
+  std::string first_path;
+  std::weak_ptr<Inode> file{};
+  uint64_t device = 0;
+  uint64_t inode_number = 0;
+};
 
 struct MappedFile {
   std::shared_ptr<RealFd> data;

@@ -38,22 +38,6 @@ std::vector<const Thread*> threads_of(const Kernel& kernel, int pid) {
   return found;
 }
 
-// Linux merges neighbours or not, as it sees fit, and knows the real names of files. So this merges
-// all that it can, and names only the stack, which is what programs look for.
-std::string maps_text(const Tracee& task) {
-  const std::vector<Mapping> all = task.mappings();
-  std::string text;
-  for (size_t i = 0; i < all.size(); ++i) {
-    const Mapping& first = all[i];
-    while (i + 1 < all.size() && all[i + 1].begin == all[i].end &&
-           all[i + 1].permissions == first.permissions)
-      ++i;
-    text += fmt::format("{:08x}-{:08x} {} 00000000 00:00 0 {}\n", first.begin, all[i].end,
-                        first.permissions, first.name == "[stack]" ? first.name : "");
-  }
-  return text;
-}
-
 std::string limits_text(const Process& process) {
   constexpr std::pair<const char*, const char*> kLimits[] = {
       {"cpu time", "seconds"},    {"file size", "bytes"},      {"data size", "bytes"},

@@ -91,7 +91,8 @@ uint64_t AddressSpace::choose_address(const Arguments& arguments, const RealFd* 
                                      : size >= kHugePageBytes && !file->is_in_memory());
 }
 
-int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file, bool is_writable) {
+int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file, bool is_writable,
+                          OriginPtr origin) {
   auto& [address, size, protection, flags, number, offset] = arguments;
   address = choose_address(arguments, file);
   protection = with_readable_code(protection);
@@ -108,6 +109,7 @@ int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file,
 
   const std::optional<Patches> patches = is_code && is_of_file ? patches_of(*file) : std::nullopt;
   take(range, shares_file || patches);
+  origins_.add({range, offset, std::move(origin)});
   if ((flags & MAP_GROWSDOWN) != 0) keep_empty({address - kUsualStackBytes, address});
   if (is_code && !patches) generated.guard(task, range, protection);
   for (const auto& [at, byte] : patches.value_or(Patches())) {
@@ -157,6 +159,7 @@ int64_t AddressSpace::remap(Tracee& task, Range old, uint64_t size, uint64_t fla
     target = place(size, size % kHugePageBytes == 0);
   }
   const bool is_settled = settled_.around(old.begin).has_value();
+  const std::optional<Origins::Part> shown = origins_.at(old.begin);
   const uint64_t guarded = generated.release(task, old);  // Linux wants one protection
   if (target != old.begin && size == old.size()) {        // only since 6.17, it would move several
     const auto holds = [&](const Mapping& one) {
@@ -169,6 +172,7 @@ int64_t AddressSpace::remap(Tracee& task, Range old, uint64_t size, uint64_t fla
   if (result < 0) return result;
   if ((flags & MREMAP_DONTUNMAP) == 0) forget(old);
   take({target, target + size}, is_settled);
+  if (shown) origins_.add({{target, target + size}, shown->offset, shown->origin});
   if (guarded != 0) generated.guard(task, {target, target + size}, guarded);
   return result;
 }
@@ -208,6 +212,7 @@ void AddressSpace::take(Range range, bool is_settled) {
 void AddressSpace::forget(Range range) {
   free_.add({std::max(range.begin, kLowestAddress), range.end});
   settled_.remove(range);
+  origins_.remove(range);
   generated.forget(range);
   breakpoints.forget(range);
 }

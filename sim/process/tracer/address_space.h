@@ -4,6 +4,7 @@
 
 #include "sim/process/tracer/code.h"
 #include "sim/process/tracer/generated_code.h"
+#include "sim/process/tracer/origins.h"
 
 namespace tally::sim::os {
 
@@ -23,11 +24,12 @@ class AddressSpace {
   // These return what their system calls do, or throw Errno. `file` stands for the fifth argument.
   // Shared anonymous memory has both a file and MAP_ANONYMOUS.
   int64_t map(Tracee& task, Arguments arguments, const RealFd* file = nullptr,
-              bool is_writable = false);
+              bool is_writable = false, OriginPtr origin = nullptr);
   int64_t unmap(Tracee& task, uint64_t address, uint64_t size);
 
   // Where map() would put so many bytes. Throws Errno{ENOMEM}.
   uint64_t place(uint64_t size, bool is_aligned) const;
+  bool is_free(Range range) const { return free_.has(range); }
   void keep_empty(Range range) { free_.remove(range); }
   void begin_heap(uint64_t address) { heap_ = {address, address}; }
   // Maps all of the main thread's stack, because it would not grow when we write the frame of a
@@ -36,6 +38,8 @@ class AddressSpace {
   // Follows a higher RLIMIT_STACK, as far as the other mappings leave room.
   void grow_stack(Tracee& task, uint64_t size);
   Range stack() const { return stack_; }
+  Range heap() const { return {page_up(heap_.begin), page_up(heap_.end)}; }
+  const Origins& origins() const { return origins_; }
 
   Breakpoints breakpoints;
   GeneratedCode generated;
@@ -51,6 +55,7 @@ class AddressSpace {
   Ranges free_;
   // Code here needs no guard: its file has told us all patches, or a patch would change that file.
   Ranges settled_;
+  Origins origins_;
   Range heap_;
   Range stack_{kStackEnd, kStackEnd};
   uint64_t stack_protection_ = 0;

@@ -24,16 +24,17 @@ bool is_loadable(const RealFd& file, const Elf64_Phdr& segment) {
                                    !file.read(segment.p_offset + segment.p_filesz - 1, 1).empty());
 }
 
-void map_fixed(Tracee& task, Range range, uint64_t protection, const RealFd* file = nullptr,
+void map_fixed(Tracee& task, Range range, uint64_t protection, const Executable* from = nullptr,
                uint64_t offset = 0) {
   if (range.begin >= range.end) return;
-  const uint64_t flags = MAP_PRIVATE | MAP_FIXED | (file != nullptr ? 0 : MAP_ANONYMOUS);
-  must_succeed(
-      task.space().map(task, {range.begin, range.size(), protection, flags, 0, offset}, file),
-      "load a program");
+  const uint64_t flags = MAP_PRIVATE | MAP_FIXED | (from != nullptr ? 0 : MAP_ANONYMOUS);
+  must_succeed(task.space().map(task, {range.begin, range.size(), protection, flags, 0, offset},
+                                from != nullptr ? from->file.get() : nullptr, false,
+                                from != nullptr ? from->origin : nullptr),
+               "load a program");
 }
 
-void map_segment(Tracee& task, const RealFd& file, const Elf64_Phdr& segment, uint64_t bias) {
+void map_segment(Tracee& task, const Executable& file, const Elf64_Phdr& segment, uint64_t bias) {
   const uint64_t protection = ((segment.p_flags & PF_R) != 0 ? PROT_READ : 0) |
                               ((segment.p_flags & PF_W) != 0 ? PROT_WRITE : 0) |
                               ((segment.p_flags & PF_X) != 0 ? PROT_EXEC : 0);
@@ -54,7 +55,7 @@ uint64_t map_executable(Tracee& task, const Executable& one, bool has_loader) {
         has_loader ? kProgramAddress : task.space().place(size, size >= kHugePageBytes);
     bias = (address & -one.alignment) - one.extent.begin;
   }
-  for (const Elf64_Phdr& segment : one.segments) map_segment(task, *one.file, segment, bias);
+  for (const Elf64_Phdr& segment : one.segments) map_segment(task, one, segment, bias);
   return bias;
 }
 

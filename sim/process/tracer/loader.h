@@ -3,7 +3,7 @@
 
 #include <elf.h>
 
-#include "sim/process/tracer/ranges.h"
+#include "sim/process/tracer/origins.h"
 #include "sim/process/tracer/tracee.h"
 
 namespace tally::sim::os {
@@ -14,6 +14,7 @@ struct Executable {
   Executable(std::shared_ptr<RealFd> content, int error);
 
   std::shared_ptr<RealFd> file;
+  OriginPtr origin;
   Elf64_Ehdr header;
   std::vector<Elf64_Phdr> segments;  // those to load
   Range extent{UINT64_MAX, 0};       // of their pages
