@@ -6,6 +6,7 @@ import os
 import pathlib
 import platform
 import re
+import resource
 import select
 import socket
 import subprocess
@@ -229,6 +230,17 @@ class RunningATest(unittest.TestCase):
         self.assertEqual(result.stdout,
                          "older new b'map' ENOTEMPTY\na b g link m shell old shell True\n")
         self.assertEqual(before, {one: one.lstat().st_ctime_ns for one in self.folder.rglob("*")})
+
+    def test_small_files_take_no_descriptors_of_the_simulator(self):
+        def limit():
+            resource.setrlimit(resource.RLIMIT_NOFILE, (99, 99))
+
+        script = "for i in $(seq 2000); do echo $i >f$i; done; cat f* | wc -l"
+        command = command_for(["sh", "-c", script + "; for i in $(seq 99); do cp /bin/true t$i; "
+                               "./t$i; done"], "test=1")
+        result = run(command, cwd=self.folder, preexec_fn=limit)
+        self.assertEqual(result.stdout, "2000\n")
+        self.assertIn("each large or mapped file takes one, so raise ulimit -Hn", result.stderr)
 
     def test_inputs_are_what_it_has_read(self):
         for name in "appended", "replaced":

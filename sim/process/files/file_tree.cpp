@@ -46,9 +46,8 @@ void check_missing_name(FileLayer& kernel, const Inode& directory, const std::st
 }
 
 void for_each_page(const RealFd& file, const std::function<void(uint64_t, std::string_view)>& use) {
-  for (off_t at = 0; (at = lseek(file.get(), at, SEEK_DATA)) >= 0; at += off_t{kPageBytes}) {
-    use(static_cast<uint64_t>(at), file.read(static_cast<uint64_t>(at), kPageBytes));
-  }
+  for (auto at = file.next_data(0); at; at = file.next_data(*at + kPageBytes))
+    use(*at, file.read(*at, kPageBytes));
 }
 
 InodePtr FileTree::add(const InodePtr& directory, const std::string& name, mode_t mode) {
@@ -138,14 +137,19 @@ std::shared_ptr<RealFd> FileTree::content(const Inode& file) {
 // ---- Changing
 
 InodePtr FileTree::make(Inode::Place place, mode_t mode) {
+  constexpr long kFileCountMax = 1'000'000;
+  if (made_files_.use_count() > kFileCountMax)
+    throw Breakdown{
+        "the programs of a machine keep over 1,000,000 new files, and files are in memory"};
   auto inode = std::make_shared<Inode>();
+  inode->counter = made_files_;
   inode->number =
       ++(place == Inode::Place::kShared ? kernel_.options.shared->inode_count : inode_count_);
   inode->mode = mode;
   if (kernel_.has_caller()) inode->owner = kernel_.caller().user.owner();
   inode->place = place;
   inode->note_write(kernel_.wall_ns());
-  if (inode->is_regular()) inode->data = std::make_shared<RealFd>(RealFd::in_memory());
+  if (inode->is_regular()) inode->data = std::make_shared<RealFd>(RealFd::small_in_memory());
   return inode;
 }
 

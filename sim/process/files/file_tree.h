@@ -122,6 +122,7 @@ class FileTree {
   std::vector<std::pair<Found, bool>> mounted_;  // of a container, and whether it is read-only
   std::string synced_in_root_;
   uint64_t inode_count_ = 1;
+  const std::shared_ptr<char> made_files_ = std::make_shared<char>();  // see Inode::counter
   uint64_t written_bytes_ = 0;
   uint32_t rename_cookie_ = 0;                          // see notify_rename()
   std::map<std::string, std::string> real_files_read_;  // the real path for each simulated one

@@ -59,7 +59,7 @@ void FileTree::make_changeable(const InodePtr& inode, bool keeps_bytes) {
     kernel_.lack("changes to a large real file after it was mapped", ETXTBSY);
   if (inode->is_regular()) {
     inode->data = std::make_shared<RealFd>(
-        keeps_bytes ? content(*inode)->copy_in_memory(inode->size) : RealFd::in_memory());
+        keeps_bytes ? content(*inode)->copy_in_memory(inode->size) : RealFd::small_in_memory());
   }
   inode->origin = nullptr;
   inode->text = nullptr;

@@ -145,6 +145,7 @@ struct Inode {
   std::vector<InodeWatch> watches;
   std::vector<UsedName*> used_names;  // they add and remove themselves
   Stored stored;
+  std::shared_ptr<char> counter;  // its references count the inodes that a machine has made
 };
 
 // Is called when the events of a file may have changed. It must not change any file.

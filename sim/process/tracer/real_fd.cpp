@@ -14,13 +14,18 @@
 namespace tally::sim::os {
 namespace {
 
+constexpr uint64_t kSmallBytesMax = 1 << 20;
+constexpr uint64_t kSmallHoleBytesMax = 64 << 10;
+
 uint64_t current_generation = 1;
 
 }  // namespace
 
 long must(long result, std::string_view what) {
   if (result >= 0) return result;
-  throw Breakdown{fmt::format("the simulator cannot {}: {}", what, std::strerror(errno))};
+  const char* advice =
+      errno == EMFILE ? "; each large or mapped file takes one, so raise ulimit -Hn" : "";
+  throw Breakdown{fmt::format("the simulator cannot {}: {}{}", what, std::strerror(errno), advice)};
 }
 
 uint64_t must_succeed(int64_t result, std::string_view what) {
@@ -39,7 +44,29 @@ RealFd RealFd::in_memory(std::string_view bytes) {
   return file;
 }
 
+RealFd RealFd::small_in_memory() {
+  RealFd file;
+  file.generation_ = current_generation;
+  file.small_ = std::make_unique<Small>();
+  return file;
+}
+
+int RealFd::get() const {
+  if (!small_) return number_;
+  RealFd file = in_memory(small_->bytes);
+  must(file.resize(small_->size), "resize a file");
+  small_.reset();
+  generation_ = current_generation;
+  return number_ = std::exchange(file.number_, -1);
+}
+
 std::string RealFd::read(uint64_t offset, uint64_t count) const {
+  if (small_) {
+    std::string part =
+        small_->bytes.substr(std::min<uint64_t>(offset, small_->bytes.size()), count);
+    part.resize(std::min(count, small_->size - std::min(offset, small_->size)));
+    return part;
+  }
   std::string bytes(count, '\0');
   const ssize_t got = pread(number_, bytes.data(), count, static_cast<off_t>(offset));
   bytes.resize(static_cast<size_t>(must(got, "read a file")));
@@ -47,6 +74,14 @@ std::string RealFd::read(uint64_t offset, uint64_t count) const {
 }
 
 void RealFd::write(uint64_t offset, std::string_view bytes) const {
+  if (small_ && bytes.empty()) return;
+  const uint64_t end = offset + bytes.size();
+  if (small_ && end <= kSmallBytesMax && offset <= small_->bytes.size() + kSmallHoleBytesMax) {
+    if (end > small_->bytes.size()) small_->bytes.resize(end);
+    small_->bytes.replace(offset, bytes.size(), bytes);
+    small_->size = std::max(small_->size, end);
+    return;
+  }
   make_own();
   while (!bytes.empty()) {
     const auto count = static_cast<size_t>(must(
@@ -57,19 +92,34 @@ void RealFd::write(uint64_t offset, std::string_view bytes) const {
 }
 
 int RealFd::resize(uint64_t size) const {
+  if (small_ && size <= INT64_MAX) {
+    if (size < small_->bytes.size()) small_->bytes.resize(size);
+    small_->size = size;
+    return 0;
+  }
   make_own();
   return ftruncate(number_, static_cast<off_t>(size));
 }
 
+std::optional<uint64_t> RealFd::next_data(uint64_t offset) const {
+  if (small_) return offset < small_->bytes.size() ? std::optional(offset) : std::nullopt;
+  const off_t found = lseek(number_, static_cast<off_t>(offset), SEEK_DATA);
+  return found >= 0 ? std::optional(static_cast<uint64_t>(found)) : std::nullopt;
+}
+
 uint64_t RealFd::inode_number() const {
   struct stat facts {};
-  must(fstat(number_, &facts), "look at a file");
+  must(fstat(get(), &facts), "look at a file");
   return facts.st_ino;
 }
 
 RealFd RealFd::copy_in_memory(uint64_t count) const {
-  RealFd copy = in_memory();
-  for (off_t at = 0; must(sendfile(copy.number_, number_, &at, count - static_cast<uint64_t>(at)),
+  RealFd copy = small_in_memory();
+  if (count <= kSmallBytesMax) {
+    copy.write(0, read(0, count));
+    return copy;
+  }
+  for (off_t at = 0; must(sendfile(copy.get(), get(), &at, count - static_cast<uint64_t>(at)),
                           "copy a file") > 0;)
     continue;
   return copy;
@@ -79,6 +129,7 @@ void RealFd::borrow_all() { ++current_generation; }
 
 void RealFd::make_own() const {
   constexpr off_t kPieceBytes = 64 << 10;
+  get();
   if (!is_in_memory() || generation_ == current_generation) return;
   const RealFd copy = in_memory();
   must(ftruncate(copy.number_, lseek(number_, 0, SEEK_END)), "copy a file");

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -24,26 +26,34 @@ long must(long result, std::string_view what);
 // The same for a call that a task has made for us.
 uint64_t must_succeed(int64_t result, std::string_view what);
 
-// A descriptor of the simulator itself.
+// A descriptor of the simulator itself, or a small file that gets one when it needs it.
 class RealFd {
  public:
   explicit RealFd(long number = -1) : number_(static_cast<int>(number)) {}
   RealFd(RealFd&& other) noexcept
-      : number_(std::exchange(other.number_, -1)), generation_(other.generation_) {}
+      : number_(std::exchange(other.number_, -1)),
+        generation_(other.generation_),
+        small_(std::move(other.small_)) {}
   RealFd& operator=(RealFd other) noexcept {
     std::swap(number_, other.number_);
     std::swap(generation_, other.generation_);
+    std::swap(small_, other.small_);
     return *this;
   }
   ~RealFd();
   static RealFd in_memory(std::string_view bytes = {});
+  // An empty file in memory. Descriptors are scarce, so it takes one only if it grows large, or if
+  // get(), inode_number() or make_own() is called.
+  static RealFd small_in_memory();
 
-  int get() const { return number_; }
+  int get() const;
   // Returns fewer bytes only at the end of the file.
   std::string read(uint64_t offset, uint64_t count) const;
   void write(uint64_t offset, std::string_view bytes) const;
   // Returns what ftruncate() does.
   int resize(uint64_t size) const;
+  // Returns the first offset from `offset` on that lies in no hole, or nullopt.
+  std::optional<uint64_t> next_data(uint64_t offset) const;
   uint64_t inode_number() const;
   // Of at most the first `count` bytes.
   RealFd copy_in_memory(uint64_t count) const;
@@ -56,8 +66,14 @@ class RealFd {
   void make_own() const;
 
  private:
-  int number_;
-  mutable uint64_t generation_ = 0;  // of the process that owns this file in memory
+  struct Small {
+    std::string bytes;  // the rest of the file is a hole
+    uint64_t size = 0;
+  };
+
+  mutable int number_;
+  mutable uint64_t generation_ = 0;       // of the process that owns this file in memory
+  mutable std::unique_ptr<Small> small_;  // null if `number_` has the content
 };
 
 }  // namespace tally::sim::os
