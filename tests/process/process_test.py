@@ -79,7 +79,8 @@ class Conformance(unittest.TestCase):
     def test_every_call_answers_as_linux_does(self):
         made = self.compare([PROGRAMS / "static_probe", "faults"], ["/static", "faults"])
         for name, peer in (("files", ""), ("processes", ""), ("sockets", "127.0.0.1"),
-                           ("sockets", "n2"), ("datagrams", ""), ("memory", ""), ("inotify", "")):
+                           ("sockets", "n2"), ("datagrams", ""), ("memory", ""), ("inotify", ""),
+                           ("terminals", "")):
             made |= self.compare([*PYTHON, HERE / f"probe_{name}.py", "127.0.0.1"],
                                  [*PYTHON, f"/probes/probe_{name}.py", peer],
                                  "machines=2" if peer == "n2" else "machines=1")
@@ -339,9 +340,9 @@ class RunningATest(unittest.TestCase):
         self.assertEqual(self.python("os.system('(sleep 1; echo late) &')").stdout, "")
 
     def test_only_a_test_lacks_the_files_of_linux(self):
-        code = "attempt(os.openpty), attempt(open, '/proc/self/smaps'), attempt(open, '/proc/no')"
+        code = "for path in '/dev/full', '/proc/self/smaps', '/proc/no': attempt(open, path)"
         self.assertEqual(re.findall("lacks the file (.*)", self.python(code).stderr),
-                         ["/dev/ptmx", "/proc/PID/smaps"])
+                         ["/dev/full", "/proc/PID/smaps"])
         self.assertNotIn("lacks", python(code).stderr)
 
     def test_only_a_command_needs_privileges_for_low_ports(self):

@@ -2,6 +2,7 @@
 // time or of the mode.
 #include <linux/magic.h>
 #include <sys/statfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "sim/process/calls/calls.h"
@@ -24,6 +25,7 @@ struct stat attributes_of(const Call& call, int directory, Text path, int flags)
   }
   const InodePtr inode = call.existing(directory, path, flags);
   facts.st_dev = static_cast<dev_t>(inode->place);
+  facts.st_rdev = inode->device;
   facts.st_ino = inode->number;
   facts.st_mode = inode->mode;
   // A link in /proc/self/fd can lead to what has no inode.
@@ -77,6 +79,8 @@ int sys_statx(const Call& call, int directory, Text path, int flags, uint32_t, A
   facts.stx_ctime.tv_nsec = static_cast<uint32_t>(from.st_ctim.tv_nsec);
   facts.stx_atime.tv_sec = from.st_atim.tv_sec;
   facts.stx_atime.tv_nsec = static_cast<uint32_t>(from.st_atim.tv_nsec);
+  facts.stx_rdev_major = major(from.st_rdev);
+  facts.stx_rdev_minor = minor(from.st_rdev);
   facts.stx_dev_minor = static_cast<uint32_t>(from.st_dev);
   call.task.put(out, facts);
   return 0;
@@ -87,6 +91,8 @@ int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
   facts.f_type = !inode                                  ? PIPEFS_MAGIC
                  : inode->place == Inode::Place::kMemory ? TMPFS_MAGIC
                                                          : EXT4_SUPER_MAGIC;
+  // Before 2.33, the C library asks this before it uses /dev/ptmx.
+  if (inode && inode->path().starts_with("/dev/pts")) facts.f_type = DEVPTS_SUPER_MAGIC;
   facts.f_bsize = facts.f_frsize = kPageBytes;
   facts.f_blocks = Volume::kBytes / kPageBytes;
   facts.f_bfree = facts.f_bavail = inode ? call.kernel.volume.free_bytes(*inode) / kPageBytes : 0;

@@ -184,6 +184,13 @@ void add_user_calls(CallTable& table);
 // ---- aio_calls.cpp
 void complete_requests(Kernel& kernel);
 
+// ---- terminal_calls.cpp
+class TerminalEnd;
+int64_t read_terminal(const Call& call, const std::shared_ptr<TerminalEnd>& end,
+                      const Buffers& buffers);
+int64_t terminal_ioctl(const Call& call, const std::shared_ptr<TerminalEnd>& end, uint32_t request,
+                       Address argument);
+
 // ---- futex_calls.cpp
 // Wakes those who wait for the end of the thread, or for its robust mutexes.
 void release_futexes(Kernel& kernel, Thread& thread);

@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "sim/process/calls/calls.h"
+#include "sim/process/kernel/terminal.h"
 #include "sim/process/sockets/interfaces.h"
 #include "sim/process/sockets/socket.h"
 
@@ -206,7 +207,9 @@ int64_t sys_ioctl(const Call& call, int number, uint32_t request, Address argume
   if (file->type() == S_IFSOCK && request == TIOCOUTQ) {
     return call.give(argument, static_cast<int>(static_cast<Socket&>(*file).unsent_bytes()));
   }
-  // There are no terminals, and the file system has no special features.
+  if (const auto end = std::dynamic_pointer_cast<TerminalEnd>(file))
+    return terminal_ioctl(call, end, request, argument);
+  // The file system has no special features.
   if (file->type() != S_IFSOCK || _IOC_TYPE(request) == 'T') return -ENOTTY;
   if (const auto result = interface_ioctl(call.kernel, call.task, request, argument))
     return *result;

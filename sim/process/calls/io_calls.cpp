@@ -3,12 +3,16 @@
 
 #include "sim/process/calls/calls.h"
 #include "sim/process/files/inotify.h"
+#include "sim/process/kernel/terminal.h"
 
 namespace tally::sim::os {
 namespace {
 
 // The offset of the calls that use and move the position of the file.
 constexpr int64_t kAtPosition = -1;
+
+// Such as /dev/null, which ignores offsets.
+bool is_plain_device(const OpenFile& file) { return file.type() == S_IFCHR && !file.is_stream(); }
 
 void check_alignment(const OpenFile& file, const Buffers& buffers, int64_t offset) {
   const auto* plain =
@@ -23,10 +27,12 @@ int64_t read_buffers(const Call& call, int number, const Buffers& buffers, int64
   require(file->can_read(), EBADF);
   check_alignment(*file, buffers, offset);
   call.kernel.tell_use(TextUse::Kind::kRead, call.process, file->inode);
-  if (offset != kAtPosition && file->type() != S_IFCHR) {
+  if (offset != kAtPosition && !is_plain_device(*file)) {
     const auto plain = call.file<PlainFile>(number, ESPIPE);
     return buffers.scatter(call, plain->read_at(static_cast<uint64_t>(offset), buffers.size()));
   }
+  if (file->type() == S_IFCHR && file->is_stream())
+    return read_terminal(call, std::static_pointer_cast<TerminalEnd>(file), buffers);
   return call.repeat_read(*file, file->blocks(), [=] {
     std::string bytes;
     const int64_t result = file->read(buffers.size(), bytes);
@@ -49,7 +55,7 @@ int64_t write_buffers(const Call& call, int number, const Buffers& buffers, int6
   std::string bytes = buffers.gather(call, /*is_hashed=*/!has_times);
   if (number == 1 || number == 2)
     call.kernel.tell_use(TextUse::Kind::kPrint, call.process, nullptr, number, bytes);
-  if (file->type() == S_IFCHR || (offset == kAtPosition && file->type() != S_IFREG)) {
+  if (is_plain_device(*file) || (offset == kAtPosition && file->type() != S_IFREG)) {
     return write_all(call, file, std::move(bytes), 0,
                      [file](auto rest) { return file->write(rest); });
   }
@@ -124,7 +130,7 @@ int64_t sys_sendfile(const Call& call, int to, int from, Address position, size_
 
 // Files claim to have no holes, which a file system may do.
 int64_t sys_lseek(const Call& call, int number, uint64_t offset, int whence) {
-  if (call.file(number)->type() == S_IFCHR) return 0;
+  if (is_plain_device(*call.file(number))) return 0;
   const auto file = call.file<PlainFile>(number, ESPIPE);
   const uint64_t size = file->inode->size;
   require(whence >= SEEK_SET && whence <= SEEK_HOLE, EINVAL);
@@ -180,7 +186,7 @@ int64_t write_all(const Call& call, const FilePtr& file, std::string bytes, int 
       call.kernel.scheduler.note_movement();
       if (count > 0) file->notify(IN_MODIFY);
       if (count > 0) *done += static_cast<size_t>(count);
-      if (count <= 0 || !blocks || *done == all.size() || file->inode) return finish(count);
+      if (count <= 0 || !blocks || *done == all.size() || !file->is_stream()) return finish(count);
     }
   };
   const int64_t result = call.repeat(blocks, file->write_timeout_ns, std::move(step));

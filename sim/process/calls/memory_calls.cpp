@@ -14,6 +14,7 @@ int64_t sys_mmap(const Call& call, Address address, size_t size, uint32_t protec
   const bool is_shared = (flags & MAP_SHARED) != 0;
   Arguments arguments{address,      size,  protection, flags & ~uint32_t{MAP_LOCKED},
                       ~uint64_t{0}, offset};
+  require((flags & MAP_ANONYMOUS) != 0 || !call.file(number)->is_stream(), ENODEV);
   if ((flags & MAP_ANONYMOUS) != 0 || call.file(number)->type() == S_IFCHR) {  // as /dev/zero
     if ((flags & MAP_POPULATE) != 0 && (protection & PROT_WRITE) != 0) {
       call.kernel.memory_limit.enforce(size);

@@ -56,7 +56,8 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
                       std::make_shared<UsedName>(at.inode, inode), flags);
   } else if (inode->open && (flags & O_PATH) == 0) {
     require(call.process.user.may(*inode, rights), EACCES);
-    const FilePtr file = inode->open(kept_flags);
+    const FilePtr file = inode->open(kept_flags | (flags & O_NOCTTY));
+    file->flags &= ~O_NOCTTY;
     // A link in /proc/self/fd gives a pipe or a socket that is already open.
     if (inode->is_link()) return call.process.add(file, flags & O_CLOEXEC);
     const auto name = std::make_shared<UsedName>(at);

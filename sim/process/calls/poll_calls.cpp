@@ -17,7 +17,7 @@ class Epoll final : public OpenFile {
   Epoll() : OpenFile(O_RDWR) {}
 
   void control(int operation, int number, const FilePtr& file, epoll_event event) {
-    require(file->inode == nullptr, EPERM);
+    require(file->is_stream(), EPERM);
     require(file.get() != this, EINVAL);
     require(!leads_here(*file), ELOOP);
     require(operation >= EPOLL_CTL_ADD && operation <= EPOLL_CTL_MOD, EINVAL);

@@ -116,8 +116,11 @@ int64_t wait_for_child(const Call& call, int pid, int options,
           pid == -1 || pid == id || -child->group == (pid == 0 ? -call.process.group : pid);
       if (child->parent != call.process.pid || !is_meant) continue;
       has_child = true;
-      if (child->is_stopped && (options & WSTOPPED) != 0) {
-        call.kernel.lack("waiting for a stopped child", EINVAL);
+      if (!child->exit_status && child->stop_status &&
+          (options & (child->is_stopped ? WSTOPPED : WCONTINUED)) != 0) {
+        const int status = *child->stop_status;
+        if ((options & WNOWAIT) == 0) child->stop_status.reset();
+        return report(id, status);
       }
       if (!child->exit_status) continue;
       const int64_t result = report(id, *child->exit_status);
@@ -147,6 +150,10 @@ int64_t sys_waitid(const Call& call, int kind, int id, Address out, int options)
     siginfo_t info = signal_info(SIGCHLD, WIFEXITED(status) ? CLD_EXITED : CLD_KILLED, child);
     info.si_uid = call.kernel.owner_of(child).user;
     info.si_status = WEXITSTATUS(status) | WTERMSIG(status);
+    if (WIFSTOPPED(status) || WIFCONTINUED(status)) {
+      info.si_code = WIFSTOPPED(status) ? CLD_STOPPED : CLD_CONTINUED;
+      info.si_status = WIFSTOPPED(status) ? WSTOPSIG(status) : SIGCONT;
+    }
     return call.give(out, child == 0 ? signal_info(0, 0, 0) : info);
   });
 }
@@ -306,6 +313,7 @@ void add_process_calls(CallTable& table) {
   });
   table.add("setsid", [](const Call& call) {
     require(call.process.group != call.process.pid, EPERM);
+    call.process.terminal.reset();
     return call.process.session = call.process.group = call.process.pid;
   });
 }

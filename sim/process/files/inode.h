@@ -113,6 +113,7 @@ struct Inode {
   mode_t mode = 0;
   std::optional<Owner> owner;  // without one, it belongs to whoever asks
   Place place = Place::kReadOnly;
+  dev_t device = 0;  // that a file of the type S_IFCHR stands for
   uint32_t link_count = 0;
   uint64_t size = 0;
   Blocks blocks;
@@ -170,6 +171,8 @@ class OpenFile {
   // Grows whenever Linux would wake those who wait for `wanted`. For edge-triggered epoll.
   virtual uint64_t edge_count(uint32_t /*wanted*/) { return 0; }
   virtual mode_t type() const { return inode ? inode->mode & S_IFMT : 0; }
+  // False for what always has bytes and room, such as a regular file or /dev/null.
+  virtual bool is_stream() const { return inode == nullptr; }
 
   // Returns false if this kind of file does not tell of its changes, and must be asked each time.
   // The watching ends with the watcher.

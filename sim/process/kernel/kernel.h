@@ -24,6 +24,7 @@ namespace tally::sim::os {
 
 // What programs are told.
 inline constexpr std::string_view kKernelRelease = "5.15.0";
+inline constexpr int kFirstPid = 100;
 
 // The program that Machine::start() has last started, with all its processes.
 struct MainProgram {
@@ -179,6 +180,9 @@ struct Kernel final : SocketLayer {
   // ---- signals.cpp
   uint64_t signal_count = 0;  // of all that were ever queued; the edges of a signalfd
 
+  // ---- terminal.cpp
+  std::map<int, std::weak_ptr<Terminal>> terminals;  // by Terminal::index
+
   // ---- segment_calls.cpp
   std::map<int, SharedSegment> shared_segments;  // by their ids; some may have ended
 
@@ -193,7 +197,7 @@ struct Kernel final : SocketLayer {
   std::map<int, std::shared_ptr<Process>> processes_;
   std::vector<std::shared_ptr<Thread>> threads_;
   std::vector<int> ended_tids_;  // Thread::first_tid of those in `threads_` that have ended
-  int last_id_ = 99;             // of a process or a thread; no id is used twice
+  int last_id_ = kFirstPid - 1;  // of a process or a thread; no id is used twice
   uint64_t memory_count_ = 0;
 };
 
@@ -236,6 +240,10 @@ siginfo_t signal_info(int signal, int code, int sender);
 siginfo_t signal_info(int signal, int code, const Process& sender);
 // To the whole process if `thread` is null.
 void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginfo_t& info);
+// Sends a signal of the kernel to each process of a group.
+void signal_group(Kernel& kernel, int group, int signal);
+// True if no shell could let the process go on, so that a terminal must not stop it.
+bool is_in_orphaned_group(const Kernel& kernel, const Process& process);
 SignalSet pending_signals(const Thread& thread);
 // Those that the thread would act on now.
 SignalSet deliverable_signals(const Thread& thread);

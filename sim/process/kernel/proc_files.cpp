@@ -1,5 +1,6 @@
 // The directories of processes and threads in /proc.
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/kernel/terminal.h"
 
 namespace tally::sim::os {
 namespace {
@@ -105,11 +106,14 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
     for (const std::string& text : texts) all += text + '\0';
     add(name, shown != nullptr ? all : "");
   };
+  const std::shared_ptr<Terminal> terminal = controlling_terminal(process);
   add("stat",
-      fmt::format("{} ({}) {} {} {} {} 0 -1 0 0 0 0 0 {} 0 0 0 20 0 {} 0 0 67108864 4096 0 0 0 {} "
+      fmt::format("{} ({}) {} {} {} {} {} {} 0 0 0 0 0 {} 0 0 0 20 0 {} 0 0 67108864 4096 0 0 0 {} "
                   "0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
                   id, title, state[0], process.parent, process.group, process.session,
-                  process.cpu_ns / 10'000'000, threads.size(), process.stack_address));
+                  terminal ? terminal->slave_inode->device : 0,
+                  terminal ? terminal->foreground : -1, process.cpu_ns / 10'000'000, threads.size(),
+                  process.stack_address));
   if (sought == "stat") return;  // Redis reads it ten times a second
   add_list("cmdline", process.arguments);
   add_list("environ", process.environment);

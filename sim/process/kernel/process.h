@@ -10,6 +10,7 @@
 namespace tally::sim::os {
 
 struct AioContext;
+struct Terminal;
 
 // Besides values and negative errnos, calls have these results.
 inline constexpr int64_t kWaits = INT64_MIN;
@@ -59,6 +60,7 @@ struct Descriptor {
 struct Heritage {
   int group = 0;
   int session = 0;
+  std::weak_ptr<Terminal> terminal;  // see controlling_terminal()
   int command = 0;  // the key in Kernel::commands, or 0 for a process of the program
   std::map<int, Descriptor> descriptors;
   InodePtr directory;
@@ -98,6 +100,7 @@ struct Process : Heritage {
   Transfers reads, writes;
   bool is_out_of_memory = false;
   bool is_stopped = false;
+  std::optional<int> stop_status;  // of a stop or of going on, until wait() has reported it
   std::optional<int> exit_status;  // as wait() gives it
   std::vector<siginfo_t> signals;
   std::map<int, std::shared_ptr<Timer>> timers;  // those of setitimer() have negative ids

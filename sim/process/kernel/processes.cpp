@@ -3,6 +3,7 @@
 
 #include "core/check.h"
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/kernel/terminal.h"
 #include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
@@ -130,6 +131,7 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   for (const auto& thread : threads_) {
     if (thread->process.get() == &process) end_thread(*thread);
   }
+  give_up_control(process);
   while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
   process.timers.clear();
   process.aio_contexts.clear();

@@ -1,5 +1,6 @@
 // Signals exist only here: we keep masks and handlers, and build the frames. Linux could not do it
 // for us, since it resets the handler of a blocked SIGSEGV, which every trapped RDTSC raises.
+#include <sys/wait.h>
 #include <ucontext.h>
 
 #include <array>
@@ -95,6 +96,19 @@ void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
   kernel.end_process(process, signal, is_crash || ends_server ? signal : 0);
 }
 
+// `signal` has stopped the process, or is SIGCONT.
+void set_stopped(Kernel& kernel, Process& process, int signal) {
+  const bool stops = signal != SIGCONT;
+  if (std::exchange(process.is_stopped, stops) == stops) return;
+  kernel.queues.note_change(process);
+  process.stop_status = stops ? W_STOPCODE(signal) : __W_CONTINUED;
+  Process* parent = kernel.find_process(process.parent);
+  if (parent == nullptr || (parent->actions[SIGCHLD].flags & SA_NOCLDSTOP) != 0) return;
+  siginfo_t info = signal_info(SIGCHLD, stops ? CLD_STOPPED : CLD_CONTINUED, process);
+  info.si_status = signal;
+  queue_signal(kernel, *parent, nullptr, info);
+}
+
 void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
   Process& process = *thread.process;
   const SignalAction& action = process.actions[static_cast<size_t>(info.si_signo)];
@@ -107,8 +121,9 @@ void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
     // The kernel's own signals have positive codes.
     const bool is_own = info.si_code > 0 || info.si_pid == process.pid;
     if ((bit & kStopping) == 0) return end_by_signal(kernel, process, info.si_signo, is_own);
-    process.is_stopped = true;
-    return kernel.queues.note_change(process);
+    if (info.si_signo == SIGSTOP || !is_in_orphaned_group(kernel, process))
+      set_stopped(kernel, process, info.si_signo);
+    return;
   }
   try {
     const SignalSet mask = thread.mask;
@@ -145,8 +160,13 @@ void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginf
   constexpr int kFirstRealTime = 32;
   require(info.si_signo >= 0 && info.si_signo <= 64, EINVAL);
   if (info.si_signo == 0 || process.exit_status) return;
-  if (info.si_signo == SIGCONT && std::exchange(process.is_stopped, false))
-    kernel.queues.note_change(process);
+  if (info.si_signo == SIGCONT) {
+    // It also undoes a stop that has not begun yet.
+    std::erase_if(process.signals, [](const siginfo_t& other) {
+      return (signal_bit(other.si_signo) & kStopping) != 0;
+    });
+    set_stopped(kernel, process, SIGCONT);
+  }
   auto& queue = thread != nullptr ? thread->signals : process.signals;
   const bool is_queued = std::ranges::any_of(queue, [&](const siginfo_t& other) {
     if (other.si_signo != info.si_signo) return false;
@@ -157,6 +177,24 @@ void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginf
   queue.push_back(info);
   ++kernel.signal_count;
   thread != nullptr ? kernel.queues.note_change(*thread) : kernel.queues.note_change(process);
+}
+
+void signal_group(Kernel& kernel, int group, int signal) {
+  for (const auto& [pid, process] : kernel.processes()) {
+    if (process->group == group)
+      queue_signal(kernel, *process, nullptr, signal_info(signal, SI_KERNEL, 0));
+  }
+}
+
+bool is_in_orphaned_group(const Kernel& kernel, const Process& process) {
+  // Programs begin in a session whose leader is only a number, and stands for the user's shell.
+  if (process.session < kFirstPid) return false;
+  return std::ranges::none_of(kernel.processes(), [&](const auto& entry) {
+    const Process* parent = kernel.find_process(entry.second->parent);
+    return entry.second->group == process.group && !entry.second->exit_status &&
+           parent != nullptr && parent->group != process.group &&
+           parent->session == process.session;
+  });
 }
 
 SignalSet pending_signals(const Thread& thread) {

@@ -1,6 +1,9 @@
 // /dev, /proc, /sys, and the files of /etc that describe a machine. None comes from the real one.
+#include <sys/sysmacros.h>
+
 #include "sim/process/files/inotify.h"
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/kernel/terminal.h"
 #include "sim/process/sockets/interfaces.h"
 #include "sim/process/sockets/socket.h"
 
@@ -10,7 +13,7 @@ namespace {
 // Left out are the files that runtimes look for at each start and do without, such as
 // /proc/cgroups.
 constexpr std::pair<std::string_view, std::string_view> kLackedNames[] = {
-    {"/dev", " full ptmx "},
+    {"/dev", " full "},
     {"/proc",
      " 1 buddyinfo cmdline crypto devices diskstats interrupts iomem kallsyms locks misc modules "
      "partitions softirqs swaps sysvipc vmstat zoneinfo "},
@@ -43,16 +46,17 @@ class Device final : public OpenFile {
 
 void add_devices(Kernel& kernel) {
   FileTree& files = kernel.files;
-  const auto add = [&](const char* path, const Device::Source& source) {
+  const auto add = [&](const char* path, uint32_t minor_number, const Device::Source& source) {
     const InodePtr inode = files.add(path, S_IFCHR | 0666);
+    inode->device = makedev(1, minor_number);
     inode->open = [source, own = std::weak_ptr(inode)](int flags) {
       return std::make_shared<Device>(flags, own.lock(), source);
     };
   };
-  add("/dev/null", [](size_t) { return ""; });
-  add("/dev/zero", [](size_t count) { return std::string(count, '\0'); });
-  for (const char* path : {"/dev/random", "/dev/urandom"}) {
-    add(path, [&kernel](size_t count) { return kernel.random_bytes(count); });
+  add("/dev/null", 3, [](size_t) { return ""; });
+  add("/dev/zero", 5, [](size_t count) { return std::string(count, '\0'); });
+  for (const auto& [path, number] : {std::pair("/dev/random", 8U), {"/dev/urandom", 9U}}) {
+    add(path, number, [&kernel](size_t count) { return kernel.random_bytes(count); });
   }
   for (const auto& [path, target] : {std::pair("/dev/fd", "/proc/self/fd"),
                                      {"/dev/stdin", "fd/0"},
@@ -156,6 +160,7 @@ void add_system_files(Kernel& kernel) {
   files.add("/sys", S_IFDIR | 0555);
   const InodePtr proc = files.add("/proc", S_IFDIR | 0555);
   add_devices(kernel);
+  add_terminal_files(kernel);
   std::map<std::string, std::string> texts = fixed_texts(kernel);
   texts["/proc/sys/kernel/random/boot_id"] = kernel.boot_id;
   for (const auto& [path, text] : texts) {
