@@ -13,6 +13,7 @@ import tty
 from probe import attempt, call, run_all, show, start, status_of, words
 
 INPUT, OUTPUT, LOCAL, KEYS = 0, 1, 3, 6
+IUTF8 = 0o40000
 
 
 def settle():
@@ -94,8 +95,8 @@ def probe_typing():
             (LOCAL, termios.ECHONL, termios.ECHO, b"secret\x7f\n"), (LOCAL, 0, 0, b"\3kept\n"),
             (LOCAL, 0, termios.ICANON, b"a\x7f\4\r\n"), (LOCAL, 0, termios.ISIG, b"\3\n"),
             (LOCAL, 0, termios.IEXTEN, b"a\x17\x16\n"), (INPUT, termios.IGNCR, 0, b"a\r\n"),
-            (INPUT, termios.INLCR, termios.ICRNL, b"a\n\r\4"), (INPUT, termios.ISTRIP, 0, b"\xe1\n"),
-            (INPUT, 0o40000, 0, "aé\x7f\n".encode()), (INPUT, 0, termios.IXON, b"\x13\x11\n")):
+            (INPUT, termios.INLCR, termios.ICRNL, b"a\n\r\4"), (INPUT, 0, termios.IXON, b"\x13\n"),
+            (INPUT, IUTF8, 0, "aé\x7f\n".encode()), (INPUT, termios.ISTRIP, 0, b"\xe1\n")):
         master, slave = os.openpty()
         change(slave, part, on, off)
         os.write(master, typed), settle()
@@ -129,7 +130,7 @@ def probe_modes_and_flushes():
 def probe_minimum_and_time():
     master, slave = os.openpty()
     tty.setraw(slave)
-    for least, tenths, typed in (0, 0, b""), (0, 1, b""), (0, 1, b"a"), (3, 1, b"a"), (2, 0, b"abc"):
+    for least, tenths, typed in (0, 0, b""), (0, 1, b""), (0, 1, b"a"), (3, 1, b"a"), (2, 0, b"ab"):
         change(slave, VMIN=least, VTIME=tenths), os.write(master, typed), settle()
         begin = time.monotonic()
         got = os.read(slave, 9)

@@ -381,6 +381,24 @@ class FilesAsTyped(ClusterTest):
                                  f'clients {{ run: "sh {{here}}/client" }} model: "{model}"', 1)
             self.assertIn(f"VIOLATION of {oracle}", said)
 
+    def date_in_order(self, names, first):
+        for number, name in enumerate(names):
+            os.utime(self.folder / name, (0, first + number))
+
+    @testing.needs("make")
+    def test_make_tests_the_edited_program_and_another_checkout_replays_that(self):
+        self.write("Makefile", "check: built\n\tsh built\nbuilt: source\n\tcp source built\n")
+        self.write("built", "exit 0"), self.write("source", "exit 1")
+        self.date_in_order(["Makefile", "built", "source"], 1000)
+        self.sim("sweep", "--seeds", "2..2", "--out", "found", "--", "make", "check", codes=(1,))
+        same, changed = "every event matches", "make's files by age has changed"
+        for names, expected in ((["Makefile", "built", "source"], [same]),
+                                (["built", "source", "Makefile"], [same, changed]),
+                                (["Makefile", "source", "built"], [changed])):
+            self.date_in_order(names, 2_000_000_000)
+            said = self.sim("replay", "found/seed-2.capsule", codes=range(5))
+            self.assertEqual([one for one in (same, changed) if one in said], expected)
+
 
 if __name__ == "__main__":
     testing.main()
