@@ -68,7 +68,8 @@ class Conformance(unittest.TestCase):
         """Returns the names of the calls that were made."""
         with tempfile.TemporaryDirectory() as folder:
             real = run(native, cwd=folder)
-        ours = simulate(simulated, "calls=1", *settings)
+        with tempfile.TemporaryDirectory() as folder:
+            ours = simulate(simulated, "calls=1", *settings, cwd=folder)
         with self.subTest(simulated):
             self.assertEqual(real.returncode, 0, real.stderr)
             remarks = re.sub(r"(?m)^(\[|digest).*\n", "", ours.stderr)
@@ -79,13 +80,14 @@ class Conformance(unittest.TestCase):
     def test_every_call_answers_as_linux_does(self):
         made = self.compare([PROGRAMS / "static_probe", "faults"], ["/static", "faults"])
         for name, peer in (("files", ""), ("processes", ""), ("sockets", "127.0.0.1"),
-                           ("sockets", "n2"), ("datagrams", ""), ("memory", ""), ("inotify", ""),
+                           ("sockets", "n2"), ("datagrams", ""), ("inotify", ""),
                            ("terminals", "")):
             made |= self.compare([*PYTHON, HERE / f"probe_{name}.py", "127.0.0.1"],
                                  [*PYTHON, f"/probes/probe_{name}.py", peer],
                                  "machines=2" if peer == "n2" else "machines=1")
-        made |= self.compare([*PYTHON, HERE / "probe_user.py"], [*PYTHON, "/probes/probe_user.py"],
-                             "processors=4")
+        for name, setting in ("user", "processors=4"), ("memory", "test=1"):
+            made |= self.compare([*PYTHON, HERE / f"probe_{name}.py"],
+                                 [*PYTHON, f"/probes/probe_{name}.py"], setting)
         emulated = set(run([PROGRAMS / "run_simulated"]).stdout.split())
         self.assertGreater(len(emulated), 200)
         self.assertEqual(emulated - made - set(" ".join(FIXED_ANSWERS.values()).split()), set())
@@ -344,6 +346,11 @@ class RunningATest(unittest.TestCase):
         self.assertEqual(re.findall("lacks the file (.*)", self.python(code).stderr),
                          ["/dev/full", "/proc/PID/smaps"])
         self.assertNotIn("lacks", python(code).stderr)
+
+    def test_a_server_finds_only_its_stack_in_its_maps(self):
+        code = "print(*{name for line in open('/proc/self/maps') for name in line.split()[5:]})"
+        self.assertEqual(python(code).stdout, "[stack]\n")
+        self.assertIn("/libc.so", self.python(code).stdout)
 
     def test_only_a_command_needs_privileges_for_low_ports(self):
         code = """

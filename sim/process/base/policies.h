@@ -9,6 +9,7 @@
 //     has_steady_thread_order    no      yes
 //     has_workstation_defaults   no      yes
 //     orders_file_times          no      yes
+//     names_mapped_files         no      yes
 //     reserves_low_ports         no      yes
 //     reports_all_lacks          no      yes
 //     ends_with_first_process    no      yes
@@ -32,6 +33,9 @@ struct MachinePolicies {
   // The times of the user's real files keep their order, so that make rebuilds what it would in
   // the shell; see FileTimes. Otherwise they are all equal, and no run depends on that order.
   bool orders_file_times = false;
+  // /proc/PID/maps has the names and offsets of files. grep, Java and Rust read it at each start,
+  // with more calls if it is longer. So names would change the runs of stored scenarios of servers.
+  bool names_mapped_files = false;
   // Ports below 1024 need privileges, if programs run as in the user's shell (copies_real_files).
   // Otherwise they are free, as in Docker, because a cluster file cannot make its programs root.
   bool reserves_low_ports = false;
@@ -51,6 +55,7 @@ inline constexpr MachinePolicies kTestPolicies{.has_exact_time = true,
                                                .has_steady_thread_order = true,
                                                .has_workstation_defaults = true,
                                                .orders_file_times = true,
+                                               .names_mapped_files = true,
                                                .reserves_low_ports = true,
                                                .reports_all_lacks = true,
                                                .ends_with_first_process = true,

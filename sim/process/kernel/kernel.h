@@ -209,7 +209,7 @@ std::vector<Kernel*>& all_kernels();
 void add_system_files(Kernel& kernel);
 // Runs before each lookup in /proc (proc_files.cpp).
 void refresh_proc(Kernel& kernel, const InodePtr& proc);
-std::string maps_text(const Tracee& task);
+std::string maps_text(const Kernel& kernel, const Tracee& task);
 // Java and others take the home directory from /etc/passwd, and not from $HOME.
 void set_home_directory(Kernel& kernel, const std::string& path);
 

@@ -137,7 +137,7 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
   if (shown == nullptr) return;
   files.add(directory, "maps", S_IFREG | 0444)->text = [&kernel, pid] {
     const std::vector<const Thread*> now = threads_of(kernel, pid);
-    return now.empty() ? "" : maps_text(*now.front()->task);
+    return now.empty() ? "" : maps_text(kernel, *now.front()->task);
   };
   files.add(directory, "net", S_IFLNK | 0777)->target = "/proc/net";
   files.add(directory, "exe", S_IFLNK | 0777)->target = process.program;

@@ -49,9 +49,24 @@ std::string text_of(const MapsLine& line) {
   return text + "\n";
 }
 
+// Names only the stack, which is what most programs look for.
+std::string short_maps_text(const std::vector<Mapping>& all) {
+  std::string text;
+  for (size_t i = 0; i < all.size(); ++i) {
+    const Mapping& first = all[i];
+    while (i + 1 < all.size() && all[i + 1].begin == all[i].end &&
+           all[i + 1].permissions == first.permissions)
+      ++i;
+    text += fmt::format("{:08x}-{:08x} {} 00000000 00:00 0 {}\n", first.begin, all[i].end,
+                        first.permissions, first.name == "[stack]" ? first.name : "");
+  }
+  return text;
+}
+
 }  // namespace
 
-std::string maps_text(const Tracee& task) {
+std::string maps_text(const Kernel& kernel, const Tracee& task) {
+  if (!kernel.policies().names_mapped_files) return short_maps_text(task.mappings());
   std::vector<MapsLine> lines;
   for (const Mapping& mapping : task.mappings()) {
     for (uint64_t at = mapping.begin; at < mapping.end; at = lines.back().range.end) {
