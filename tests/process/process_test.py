@@ -6,6 +6,7 @@ import os
 import pathlib
 import platform
 import re
+import resource
 import select
 import socket
 import subprocess
@@ -67,7 +68,8 @@ class Conformance(unittest.TestCase):
         """Returns the names of the calls that were made."""
         with tempfile.TemporaryDirectory() as folder:
             real = run(native, cwd=folder)
-        ours = simulate(simulated, "calls=1", *settings)
+        with tempfile.TemporaryDirectory() as folder:
+            ours = simulate(simulated, "calls=1", *settings, cwd=folder)
         with self.subTest(simulated):
             self.assertEqual(real.returncode, 0, real.stderr)
             remarks = re.sub(r"(?m)^(\[|digest).*\n", "", ours.stderr)
@@ -78,12 +80,14 @@ class Conformance(unittest.TestCase):
     def test_every_call_answers_as_linux_does(self):
         made = self.compare([PROGRAMS / "static_probe", "faults"], ["/static", "faults"])
         for name, peer in (("files", ""), ("processes", ""), ("sockets", "127.0.0.1"),
-                           ("sockets", "n2"), ("datagrams", ""), ("memory", ""), ("inotify", "")):
+                           ("sockets", "n2"), ("datagrams", ""), ("inotify", ""),
+                           ("terminals", "")):
             made |= self.compare([*PYTHON, HERE / f"probe_{name}.py", "127.0.0.1"],
                                  [*PYTHON, f"/probes/probe_{name}.py", peer],
                                  "machines=2" if peer == "n2" else "machines=1")
-        made |= self.compare([*PYTHON, HERE / "probe_user.py"], [*PYTHON, "/probes/probe_user.py"],
-                             "processors=4")
+        for name, setting in ("user", "processors=4"), ("memory", "test=1"):
+            made |= self.compare([*PYTHON, HERE / f"probe_{name}.py"],
+                                 [*PYTHON, f"/probes/probe_{name}.py"], setting)
         emulated = set(run([PROGRAMS / "run_simulated"]).stdout.split())
         self.assertGreater(len(emulated), 200)
         self.assertEqual(emulated - made - set(" ".join(FIXED_ANSWERS.values()).split()), set())
@@ -230,6 +234,17 @@ class RunningATest(unittest.TestCase):
                          "older new b'map' ENOTEMPTY\na b g link m shell old shell True\n")
         self.assertEqual(before, {one: one.lstat().st_ctime_ns for one in self.folder.rglob("*")})
 
+    def test_small_files_take_no_descriptors_of_the_simulator(self):
+        def limit():
+            resource.setrlimit(resource.RLIMIT_NOFILE, (99, 99))
+
+        script = "for i in $(seq 2000); do echo $i >f$i; done; cat f* | wc -l"
+        command = command_for(["sh", "-c", script + "; for i in $(seq 99); do cp /bin/true t$i; "
+                               "./t$i; done"], "test=1")
+        result = run(command, cwd=self.folder, preexec_fn=limit)
+        self.assertEqual(result.stdout, "2000\n")
+        self.assertIn("each large or mapped file takes one, so raise ulimit -Hn", result.stderr)
+
     def test_inputs_are_what_it_has_read(self):
         for name in "appended", "replaced":
             (self.folder / name).write_text("old")
@@ -242,9 +257,59 @@ class RunningATest(unittest.TestCase):
         (self.folder / "f").touch()
         first = self.python(code, "inputs=1")
         (self.folder / "a.hidden").mkdir()
-        os.utime(self.folder / "f", (9, 9))
+        os.utime(self.folder / "f", (9, time.time() + 9999))
         second = self.python(code, "inputs=1")
         self.assertEqual((first.stdout, first.stderr), (second.stdout, second.stderr))
+
+    def write_in_order(self, names, first=1000, step=0.001):
+        for number, name in enumerate(names):
+            (self.folder / name).parent.mkdir(exist_ok=True)
+            (self.folder / name).touch()
+            os.utime(self.folder / name, (0, first + number * step))
+
+    def test_times_keep_their_order_and_nothing_else(self):
+        code = """
+            def order(): print(*sorted(os.listdir("d"), key=lambda n: os.stat("d/" + n).st_mtime))
+            order(), print(os.stat("d/a"), os.stat("d").st_mtime > os.stat("d/a").st_mtime)
+            os.chmod("d/b", 0o700), open("d/b", "a").close(), open("d/c", "a").write("x"), order()
+            open("d/new", "w"), os.utime("d/a", ns=(0, os.stat("d/b").st_mtime_ns - 1)), order()"""
+        self.write_in_order(["unseen", "d/c", "d/b", "d/a"])
+        first = self.python(code, "inputs=1")
+        lines = first.stdout.splitlines()
+        self.assertEqual([lines[0], lines[1][-4:], *lines[2:]],
+                         ["c b a", "True", "b a c", "a b c new"])
+        self.write_in_order(["d/c", "unseen", "d/b", "d/a"], first=99999, step=777)
+        second = self.python(code, "inputs=1")
+        self.assertEqual((first.stdout, first.stderr), (second.stdout, second.stderr))
+
+    def test_thousands_of_times_keep_their_order(self):
+        self.write_in_order(map(str, range(3000)))
+        for order in "range(3000)", "[0, *range(2999, 0, -1)]", "sorted(range(3000), key=str)":
+            self.python(f"""
+                times = {{number: os.stat(str(number)).st_mtime_ns for number in {order}}}
+                assert all(times[number] < times[number + 1] for number in range(2999))""")
+
+    @testing.needs("make")
+    def test_make_rebuilds_what_is_older_than_its_source(self):
+        (self.folder / "Makefile").write_text("built: source.py\n\t@echo rebuilt\n")
+        lists = set()
+        for names, step, expected in ((["built", "source.py"], 0.001, "rebuilt\n"),
+                                      (["source.py", "built"], 0.001, ""),
+                                      (["built", "source.py"], 0, "")):
+            self.write_in_order(names, step=step)
+            result = simulate(["make", "-s"], "test=1", "inputs=1", cwd=self.folder)
+            self.assertEqual(result.stdout, expected)
+            lists.add(re.search(r"make's files by age (\d+)", result.stderr)[1])
+        self.assertEqual(len(lists), 3)
+
+    def test_python_runs_the_same_in_any_order_of_times(self):
+        results = set()
+        for names in ["a.py", "d/b.py", "d/c.py"], ["d/c.py", "a.py", "d/b.py"]:
+            self.write_in_order(names)
+            run([*PYTHON, "-m", "compileall", "-f", self.folder / "d/b.py"])
+            results.add(simulate([PYTHON[0], "-Sc", "import a, d.b, d.c"], "test=1", "inputs=1",
+                                 cwd=self.folder).stderr)
+        self.assertEqual(len(results), 1)
 
     def test_old_bytecode_is_not_used(self):
         for name in "abc":
@@ -277,10 +342,25 @@ class RunningATest(unittest.TestCase):
         self.assertEqual(self.python("os.system('(sleep 1; echo late) &')").stdout, "")
 
     def test_only_a_test_lacks_the_files_of_linux(self):
-        code = "attempt(os.openpty), attempt(open, '/proc/self/smaps'), attempt(open, '/proc/no')"
+        code = "for path in '/dev/full', '/proc/self/smaps', '/proc/no': attempt(open, path)"
         self.assertEqual(re.findall("lacks the file (.*)", self.python(code).stderr),
-                         ["/dev/ptmx", "/proc/PID/smaps"])
+                         ["/dev/full", "/proc/PID/smaps"])
         self.assertNotIn("lacks", python(code).stderr)
+
+    def test_a_server_finds_only_its_stack_in_its_maps(self):
+        code = "print(*{name for line in open('/proc/self/maps') for name in line.split()[5:]})"
+        self.assertEqual(python(code).stdout, "[stack]\n")
+        self.assertIn("/libc.so", self.python(code).stdout)
+
+    def test_only_a_command_needs_privileges_for_low_ports(self):
+        code = """
+            import socket
+            for family, ip in (socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1"):
+                for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
+                    print(*(attempt(socket.socket(family, kind).bind, (ip, port))
+                            for port in (0, 1, 1023, 1024)))"""
+        self.assertEqual(self.python(code).stdout, "None EACCES EACCES None\n" * 4)
+        self.assertEqual(python(code).stdout, "None None None None\n" * 4)
 
     def test_a_connection_holds_megabytes_unless_its_buffers_are_small(self):
         self.python("""
@@ -451,9 +531,29 @@ class Threads(unittest.TestCase):
                         waiter.register(pair[0], select.POLLIN)
                     threading.Thread(target=waiter.poll, daemon=True).start()
                 for _ in range(30000):
-                    os.getppid()""")
+                    os.getppid()""", "checks=0")
             return sum(os.times()[2:4]) - before
         self.assertLess(cpu_seconds(2000), 4 * cpu_seconds(1))
+
+    def test_the_work_of_the_scheduler_is_linear_in_the_threads(self):
+        def visits(count):
+            result = python(f"""
+                import select, socket, threading
+                event, pairs = threading.Event(), [socket.socketpair() for _ in range({count})]
+                waits = [lambda _: event.wait(), lambda _: time.sleep(1), lambda end: end.recv(1),
+                         lambda end: os.read(end.fileno(), 1), lambda end: poll(end)]
+                def poll(end):
+                    poller = select.poll()
+                    poller.register(end, select.POLLIN), poller.poll(9000)
+                for number, pair in enumerate(pairs):
+                    threading.Thread(target=waits[number % 5], args=pair[:1]).start()
+                event.set()
+                for pair in pairs:
+                    pair[1].send(b"x")""", "checks=0", "visits=1")
+            return [int(re.search(rf"(\d+) {what}", result.stderr)[1])
+                    for what in ("visits", "calls")]
+        for visit_count, call_count in visits(100), visits(400):
+            self.assertLess(visit_count, 4 * call_count)
 
     def test_the_seed_orders_listings_and_sets_the_uptime(self):
         script = "touch a b c d e f; ls -U | tr -d '\\n'; echo; cat /proc/uptime"
@@ -477,6 +577,23 @@ class Threads(unittest.TestCase):
                 order(text)
                 print(os.waitpid(-1, os.WNOHANG)[0])""")
         self.assertEqual(result.stdout.split(), ["-99", "0", "101"])
+
+
+class Invariants(unittest.TestCase):
+    def test_each_part_notices_a_mistake(self):
+        listener = ("kept = socket.create_server(('127.0.0.1', 0)); "
+                    "other = socket.create_connection(kept.getsockname())")
+        for part, setup, message in (
+                ("process", "os.pipe()", "nobody can wait for process 100"),
+                ("thread", "os.pipe()", "thread 100 has changed unnoticed"),
+                ("file", "os.write(os.open('f', os.O_CREAT | os.O_WRONLY), b'x')",
+                 "/data/f has 2 bytes, but its changes give it 1"),
+                ("pipe", "os.pipe()", "a queue has 0 bytes, but counts 1"),
+                ("socket", listener, "has a backlog, but no listener")):
+            code = f"import os, socket, time; {setup}; print('!break {part}'); time.sleep(1)"
+            with self.subTest(part):
+                self.assertIn(message, simulate([*PYTHON, "-c", code]).stderr)
+                self.assertNotIn("CHECK", simulate([*PYTHON, "-c", code], "checks=0").stderr)
 
 
 class PowerLoss(unittest.TestCase):

@@ -49,10 +49,11 @@ CallHandlers call_handlers() {
 const CallTable& CallTable::get() {
   static const CallTable table = [] {
     CallTable all;
-    for (const auto add : {add_aio_calls, add_attribute_calls, add_descriptor_calls, add_fact_calls,
-                           add_futex_calls, add_inotify_calls, add_io_calls, add_memory_calls,
-                           add_path_calls, add_poll_calls, add_process_calls, add_scheduling_calls,
-                           add_signal_calls, add_socket_calls, add_time_calls, add_user_calls}) {
+    for (const auto add :
+         {add_aio_calls, add_attribute_calls, add_descriptor_calls, add_fact_calls, add_futex_calls,
+          add_inotify_calls, add_io_calls, add_memory_calls, add_path_calls, add_poll_calls,
+          add_process_calls, add_scheduling_calls, add_segment_calls, add_signal_calls,
+          add_socket_calls, add_time_calls, add_user_calls}) {
       add(all);
     }
     return all;
@@ -120,7 +121,7 @@ void Call::show(std::string_view bytes) const {
 int64_t Call::wait(Wait how) const {
   const int64_t result = how.attempt ? how.attempt() : kWaits;
   if (result != kWaits) return result;
-  kernel.scheduler.begin_wait(thread, std::move(how));
+  kernel.queues.begin_wait(thread, std::move(how));
   return result;
 }
 
@@ -134,6 +135,16 @@ int64_t Call::repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> s
                .deadline_ns = timeout_ns == 0 ? kForeverNs : after_ns(timeout_ns),
                .timeout_result = -EAGAIN,
                .signal_result = timeout_ns == 0 ? kRestarts : -EINTR});
+}
+
+int64_t Call::repeat_read(OpenFile& file, bool blocks, std::function<int64_t()> step) const {
+  const int64_t result = repeat(blocks, file.read_timeout_ns, std::move(step));
+  if (result != kWaits) return result;
+  Wait& own = *thread.wait;
+  own.watcher =
+      std::make_shared<Watcher>([call = *this] { call.kernel.queues.note_change(call.thread); });
+  own.is_told = file.watch(own.watcher);
+  return result;
 }
 
 std::function<int64_t()> Call::begin_sync(const InodePtr& inode, SyncScope scope,
@@ -210,7 +221,7 @@ void Buffers::check_alignment(const OpenFile& file, uint64_t offset) const {
   }
 }
 
-std::string Buffers::gather(const Call& call) const {
+std::string Buffers::gather(const Call& call, bool is_hashed) const {
   require(size() < INT32_MAX, EFAULT);
   std::string bytes(size(), '\0');
   char* next = bytes.data();
@@ -220,7 +231,7 @@ std::string Buffers::gather(const Call& call) const {
   }
   ++call.process.writes.count;
   call.process.writes.bytes += bytes.size();
-  if (!is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
+  if (is_hashed && !is_padding(bytes)) call.kernel.digest = hash_bytes(bytes, call.kernel.digest);
   call.show(bytes);
   call.kernel.scheduler.note_progress();
   return bytes;

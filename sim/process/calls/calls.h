@@ -17,6 +17,8 @@ struct Call {
   int64_t wait(Wait how) const;
   // The same for a `step` that returns -EAGAIN while it cannot go on.
   int64_t repeat(bool blocks, int64_t timeout_ns, std::function<int64_t()> step) const;
+  // The same for a `step` that takes something from `file`. It is repeated only if that has news.
+  int64_t repeat_read(OpenFile& file, bool blocks, std::function<int64_t()> step) const;
   // Begins a sync, and returns a Wait::attempt for it. `seen_error_count` is that of an open file.
   std::function<int64_t()> begin_sync(const InodePtr& inode, SyncScope scope,
                                       std::shared_ptr<uint64_t> seen_error_count,
@@ -75,7 +77,8 @@ class Buffers {
   size_t size() const;
   // Throws EINVAL if the file has O_DIRECT, and something is no multiple of a sector.
   void check_alignment(const OpenFile& file, uint64_t offset) const;
-  std::string gather(const Call& call) const;
+  // Unless `is_hashed`, the bytes do not count for the digest.
+  std::string gather(const Call& call, bool is_hashed = true) const;
   int64_t scatter(const Call& call, std::string_view bytes) const;
 
  private:
@@ -172,6 +175,7 @@ void add_path_calls(CallTable& table);
 void add_poll_calls(CallTable& table);
 void add_process_calls(CallTable& table);
 void add_scheduling_calls(CallTable& table);
+void add_segment_calls(CallTable& table);
 void add_signal_calls(CallTable& table);
 void add_socket_calls(CallTable& table);
 void add_time_calls(CallTable& table);
@@ -179,6 +183,13 @@ void add_user_calls(CallTable& table);
 
 // ---- aio_calls.cpp
 void complete_requests(Kernel& kernel);
+
+// ---- terminal_calls.cpp
+class TerminalEnd;
+int64_t read_terminal(const Call& call, const std::shared_ptr<TerminalEnd>& end,
+                      const Buffers& buffers);
+int64_t terminal_ioctl(const Call& call, const std::shared_ptr<TerminalEnd>& end, uint32_t request,
+                       Address argument);
 
 // ---- futex_calls.cpp
 // Wakes those who wait for the end of the thread, or for its robust mutexes.

@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "sim/process/calls/calls.h"
+#include "sim/process/kernel/terminal.h"
 #include "sim/process/sockets/interfaces.h"
 #include "sim/process/sockets/socket.h"
 
@@ -60,9 +61,7 @@ class EventFile final : public OpenFile {
 
 const FileLock* conflicting_lock(const Inode& file, const FileLock& wanted) {
   for (const FileLock& held : file.locks) {
-    if (held.owner == wanted.owner || held.is_flock != wanted.is_flock) continue;
-    if (held.end <= wanted.begin || held.begin >= wanted.end) continue;
-    if (held.is_exclusive || wanted.is_exclusive) return &held;
+    if (held.excludes(wanted)) return &held;
   }
   return nullptr;
 }
@@ -208,7 +207,9 @@ int64_t sys_ioctl(const Call& call, int number, uint32_t request, Address argume
   if (file->type() == S_IFSOCK && request == TIOCOUTQ) {
     return call.give(argument, static_cast<int>(static_cast<Socket&>(*file).unsent_bytes()));
   }
-  // There are no terminals, and the file system has no special features.
+  if (const auto end = std::dynamic_pointer_cast<TerminalEnd>(file))
+    return terminal_ioctl(call, end, request, argument);
+  // The file system has no special features.
   if (file->type() != S_IFSOCK || _IOC_TYPE(request) == 'T') return -ENOTTY;
   if (const auto result = interface_ioctl(call.kernel, call.task, request, argument))
     return *result;

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 
 #include "sim/process/calls/calls.h"
+#include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
 namespace {
@@ -115,8 +116,11 @@ int64_t wait_for_child(const Call& call, int pid, int options,
           pid == -1 || pid == id || -child->group == (pid == 0 ? -call.process.group : pid);
       if (child->parent != call.process.pid || !is_meant) continue;
       has_child = true;
-      if (child->is_stopped && (options & WSTOPPED) != 0) {
-        call.kernel.lack("waiting for a stopped child", EINVAL);
+      if (!child->exit_status && child->stop_status &&
+          (options & (child->is_stopped ? WSTOPPED : WCONTINUED)) != 0) {
+        const int status = *child->stop_status;
+        if ((options & WNOWAIT) == 0) child->stop_status.reset();
+        return report(id, status);
       }
       if (!child->exit_status) continue;
       const int64_t result = report(id, *child->exit_status);
@@ -146,6 +150,10 @@ int64_t sys_waitid(const Call& call, int kind, int id, Address out, int options)
     siginfo_t info = signal_info(SIGCHLD, WIFEXITED(status) ? CLD_EXITED : CLD_KILLED, child);
     info.si_uid = call.kernel.owner_of(child).user;
     info.si_status = WEXITSTATUS(status) | WTERMSIG(status);
+    if (WIFSTOPPED(status) || WIFCONTINUED(status)) {
+      info.si_code = WIFSTOPPED(status) ? CLD_STOPPED : CLD_CONTINUED;
+      info.si_status = WIFSTOPPED(status) ? WSTOPSIG(status) : SIGCONT;
+    }
     return call.give(out, child == 0 ? signal_info(0, 0, 0) : info);
   });
 }
@@ -191,6 +199,9 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
       return call.kernel.refuse(what, EPERM);
     }
     process.limits[resource] = given;
+    Thread* thread = resource == RLIMIT_STACK ? call.kernel.last_thread_of(process) : nullptr;
+    if (thread != nullptr)
+      thread->task->space().grow_stack(*thread->task, stack_bytes_of(call.kernel, process));
   }
   return call.give(old, before);
 }
@@ -302,6 +313,7 @@ void add_process_calls(CallTable& table) {
   });
   table.add("setsid", [](const Call& call) {
     require(call.process.group != call.process.pid, EPERM);
+    call.process.terminal.reset();
     return call.process.session = call.process.group = call.process.pid;
   });
 }

@@ -77,6 +77,11 @@ struct Stored {
 };
 
 struct FileLock {
+  bool excludes(const FileLock& other) const {
+    return owner != other.owner && is_flock == other.is_flock && begin < other.end &&
+           other.begin < end && (is_exclusive || other.is_exclusive);
+  }
+
   const void* owner;  // a Process or an OpenFile
   int pid;
   bool is_flock;  // locks of flock() and of fcntl() do not see each other
@@ -99,20 +104,25 @@ struct Inode {
   bool is_link() const { return S_ISLNK(mode); }
   std::string path() const;
   bool is_read_only() const;
-  void note_write(int64_t wall_ns) { changed_ns = modified_ns = wall_ns; }
+  void note_write(int64_t wall_ns) {
+    changed_ns = modified_ns = wall_ns;
+    real_time_ns.reset();
+  }
 
   uint64_t number = 0;
   mode_t mode = 0;
   std::optional<Owner> owner;  // without one, it belongs to whoever asks
   Place place = Place::kReadOnly;
+  dev_t device = 0;  // that a file of the type S_IFCHR stands for
   uint32_t link_count = 0;
   uint64_t size = 0;
   Blocks blocks;
   uint32_t open_count = 0;
   int64_t modified_ns = 0;
-  std::optional<int64_t> changed_ns;   // the ctime, once the file has changed in this run
-  std::optional<int64_t> accessed_ns;  // if it was set; reads leave it alone, as with noatime
-  std::weak_ptr<Inode> parent;         // with `name`: where it was last put
+  std::optional<int64_t> real_time_ns;  // until the file changes; see FileTree::modified_ns()
+  std::optional<int64_t> changed_ns;    // the ctime, once the file has changed in this run
+  std::optional<int64_t> accessed_ns;   // if it was set; reads leave it alone, as with noatime
+  std::weak_ptr<Inode> parent;          // with `name`: where it was last put
   std::string name;
 
   std::map<std::string, InodePtr> entries;   // those of a real directory are added when needed
@@ -136,6 +146,7 @@ struct Inode {
   std::vector<InodeWatch> watches;
   std::vector<UsedName*> used_names;  // they add and remove themselves
   Stored stored;
+  std::shared_ptr<char> counter;  // its references count the inodes that a machine has made
 };
 
 // Is called when the events of a file may have changed. It must not change any file.
@@ -160,6 +171,8 @@ class OpenFile {
   // Grows whenever Linux would wake those who wait for `wanted`. For edge-triggered epoll.
   virtual uint64_t edge_count(uint32_t /*wanted*/) { return 0; }
   virtual mode_t type() const { return inode ? inode->mode & S_IFMT : 0; }
+  // False for what always has bytes and room, such as a regular file or /dev/null.
+  virtual bool is_stream() const { return inode == nullptr; }
 
   // Returns false if this kind of file does not tell of its changes, and must be asked each time.
   // The watching ends with the watcher.

@@ -14,6 +14,7 @@
 #include "sim/process/kernel/refusals.h"
 #include "sim/process/kernel/scheduler.h"
 #include "sim/process/kernel/thread_delays.h"
+#include "sim/process/kernel/thread_queues.h"
 #include "sim/process/sockets/socket_layer.h"
 #include "sim/process/tracer/processor.h"
 #include "sim/process/tracer/runtime.h"
@@ -23,6 +24,7 @@ namespace tally::sim::os {
 
 // What programs are told.
 inline constexpr std::string_view kKernelRelease = "5.15.0";
+inline constexpr int kFirstPid = 100;
 
 // The program that Machine::start() has last started, with all its processes.
 struct MainProgram {
@@ -39,9 +41,20 @@ struct Command {
   std::optional<ProgramExit> exit{};
 };
 
+// Shared memory of System V.
 struct SharedSegment {
+  // Each mapping of the segment, in any process, holds one reference to `origin`.
+  uint64_t attach_count() const { return static_cast<uint64_t>(origin.use_count() - 1); }
+
   int key;
-  InodePtr file;
+  InodePtr file;  // also has the owner and the rights
+  OriginPtr origin;
+  Owner creator;
+  int creator_pid;
+  int last_pid = 0;  // that has called shmat() or shmdt()
+  int64_t attached_s = 0;
+  int64_t detached_s = 0;
+  bool is_removed = false;  // it has no key any more, and ends with its last mapping
 };
 
 // What the seed chooses once for a machine.
@@ -69,6 +82,7 @@ struct Kernel final : SocketLayer {
   // These parts keep their own state.
   const CallHandlers calls;
   Scheduler scheduler{*this};
+  ThreadQueues queues{*this};
   ThreadDelays delays{*this};
   BusyComputer busy{*this};
   Refusals refusals{*this};
@@ -149,6 +163,10 @@ struct Kernel final : SocketLayer {
   void end_all(std::optional<int> command = std::nullopt);
   bool has_program() const;
 
+  // ---- invariants.cpp
+  // Fails a CHECK if the state is inconsistent. Call this only between turns.
+  void check_invariants() const;
+
   // ---- machine.cpp; processes.cpp sets each `exit`
   MainProgram program;
   std::map<int, Command> commands;  // by Heritage::command, until Machine::end_command()
@@ -162,8 +180,11 @@ struct Kernel final : SocketLayer {
   // ---- signals.cpp
   uint64_t signal_count = 0;  // of all that were ever queued; the edges of a signalfd
 
-  // ---- memory_calls.cpp
-  std::map<int, SharedSegment> shared_segments;  // by their ids
+  // ---- terminal.cpp
+  std::map<int, std::weak_ptr<Terminal>> terminals;  // by Terminal::index
+
+  // ---- segment_calls.cpp
+  std::map<int, SharedSegment> shared_segments;  // by their ids; some may have ended
 
  private:
   // ---- kernel.cpp
@@ -175,7 +196,8 @@ struct Kernel final : SocketLayer {
   // ---- processes.cpp
   std::map<int, std::shared_ptr<Process>> processes_;
   std::vector<std::shared_ptr<Thread>> threads_;
-  int last_id_ = 99;  // of a process or a thread; no id is used twice
+  std::vector<int> ended_tids_;  // Thread::first_tid of those in `threads_` that have ended
+  int last_id_ = kFirstPid - 1;  // of a process or a thread; no id is used twice
   uint64_t memory_count_ = 0;
 };
 
@@ -183,10 +205,11 @@ struct Kernel final : SocketLayer {
 // The kernels of all machines of this process.
 std::vector<Kernel*>& all_kernels();
 
-// ---- system_files.cpp and proc_files.cpp
+// ---- system_files.cpp, proc_files.cpp and proc_maps.cpp
 void add_system_files(Kernel& kernel);
 // Runs before each lookup in /proc (proc_files.cpp).
 void refresh_proc(Kernel& kernel, const InodePtr& proc);
+std::string maps_text(const Kernel& kernel, const Tracee& task);
 // Java and others take the home directory from /etc/passwd, and not from $HOME.
 void set_home_directory(Kernel& kernel, const std::string& path);
 
@@ -205,6 +228,8 @@ std::vector<Module> modules_of(const Kernel& kernel, const Tracee& task);
 std::string call_name(uint64_t number);
 
 // ---- exec.cpp
+// What RLIMIT_STACK gives the main thread. No stack is larger than the machine's memory.
+uint64_t stack_bytes_of(const Kernel& kernel, const Process& process);
 // Replaces the program of the thread's process by `file`, which was named `path`.
 void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& path,
              std::vector<std::string> arguments, const std::vector<std::string>& environment);
@@ -215,7 +240,13 @@ siginfo_t signal_info(int signal, int code, int sender);
 siginfo_t signal_info(int signal, int code, const Process& sender);
 // To the whole process if `thread` is null.
 void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginfo_t& info);
+// Sends a signal of the kernel to each process of a group.
+void signal_group(Kernel& kernel, int group, int signal);
+// True if no shell could let the process go on, so that a terminal must not stop it.
+bool is_in_orphaned_group(const Kernel& kernel, const Process& process);
 SignalSet pending_signals(const Thread& thread);
+// Those that the thread would act on now.
+SignalSet deliverable_signals(const Thread& thread);
 std::optional<siginfo_t> take_signal(Thread& thread, SignalSet among);
 // Acts on one signal that the thread can take now. Returns false if there is none.
 bool deliver_signal(Kernel& kernel, Thread& thread);

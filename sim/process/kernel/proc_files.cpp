@@ -1,5 +1,6 @@
 // The directories of processes and threads in /proc.
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/kernel/terminal.h"
 
 namespace tally::sim::os {
 namespace {
@@ -36,22 +37,6 @@ std::vector<const Thread*> threads_of(const Kernel& kernel, int pid) {
     if (thread->task && thread->process->pid == pid) found.push_back(thread.get());
   }
   return found;
-}
-
-// Linux merges neighbours or not, as it sees fit, and knows the real names of files. So this merges
-// all that it can, and names only the stack, which is what programs look for.
-std::string maps_text(const Tracee& task) {
-  const std::vector<Mapping> all = task.mappings();
-  std::string text;
-  for (size_t i = 0; i < all.size(); ++i) {
-    const Mapping& first = all[i];
-    while (i + 1 < all.size() && all[i + 1].begin == all[i].end &&
-           all[i + 1].permissions == first.permissions)
-      ++i;
-    text += fmt::format("{:08x}-{:08x} {} 00000000 00:00 0 {}\n", first.begin, all[i].end,
-                        first.permissions, first.name == "[stack]" ? first.name : "");
-  }
-  return text;
 }
 
 std::string limits_text(const Process& process) {
@@ -121,11 +106,14 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
     for (const std::string& text : texts) all += text + '\0';
     add(name, shown != nullptr ? all : "");
   };
+  const std::shared_ptr<Terminal> terminal = controlling_terminal(process);
   add("stat",
-      fmt::format("{} ({}) {} {} {} {} 0 -1 0 0 0 0 0 {} 0 0 0 20 0 {} 0 0 67108864 4096 0 0 0 {} "
+      fmt::format("{} ({}) {} {} {} {} {} {} 0 0 0 0 0 {} 0 0 0 20 0 {} 0 0 67108864 4096 0 0 0 {} "
                   "0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
                   id, title, state[0], process.parent, process.group, process.session,
-                  process.cpu_ns / 10'000'000, threads.size(), process.stack_address));
+                  terminal ? terminal->slave_inode->device : 0,
+                  terminal ? terminal->foreground : -1, process.cpu_ns / 10'000'000, threads.size(),
+                  process.stack_address));
   if (sought == "stat") return;  // Redis reads it ten times a second
   add_list("cmdline", process.arguments);
   add_list("environ", process.environment);
@@ -149,7 +137,7 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
   if (shown == nullptr) return;
   files.add(directory, "maps", S_IFREG | 0444)->text = [&kernel, pid] {
     const std::vector<const Thread*> now = threads_of(kernel, pid);
-    return now.empty() ? "" : maps_text(*now.front()->task);
+    return now.empty() ? "" : maps_text(kernel, *now.front()->task);
   };
   files.add(directory, "net", S_IFLNK | 0777)->target = "/proc/net";
   files.add(directory, "exe", S_IFLNK | 0777)->target = process.program;

@@ -10,6 +10,7 @@
 namespace tally::sim::os {
 
 struct AioContext;
+struct Terminal;
 
 // Besides values and negative errnos, calls have these results.
 inline constexpr int64_t kWaits = INT64_MIN;
@@ -25,6 +26,9 @@ struct Wait {
   int64_t signal_result = -EINTR;
   // If set, gets either of these two results, and returns the final one.
   std::function<int64_t(int64_t)> on_give_up{};
+  // If true, `attempt` is repeated only after ThreadQueues::note_change(), which a watcher calls.
+  bool is_told = false;
+  std::shared_ptr<Watcher> watcher{};
 };
 
 struct Timer {
@@ -56,6 +60,7 @@ struct Descriptor {
 struct Heritage {
   int group = 0;
   int session = 0;
+  std::weak_ptr<Terminal> terminal;  // see controlling_terminal()
   int command = 0;  // the key in Kernel::commands, or 0 for a process of the program
   std::map<int, Descriptor> descriptors;
   InodePtr directory;
@@ -97,14 +102,18 @@ struct Process : Heritage {
   int64_t began_ns = 0;  // when `deeds` began
   bool is_out_of_memory = false;
   bool is_stopped = false;
+  std::optional<int> stop_status;  // of a stop or of going on, until wait() has reported it
   std::optional<int> exit_status;  // as wait() gives it
   std::vector<siginfo_t> signals;
   std::map<int, std::shared_ptr<Timer>> timers;  // those of setitimer() have negative ids
   std::map<uint64_t, std::shared_ptr<AioContext>> aio_contexts;
 };
 
+// A memory and an address, or a shared file and an offset. The order of keys must never show.
+using FutexKey = std::pair<uint64_t, uint64_t>;
+
 struct FutexWait {
-  std::pair<uint64_t, uint64_t> key;
+  FutexKey key;
   uint32_t bits;
   uint64_t ordinal;
 };
@@ -117,7 +126,18 @@ struct Scheduling {
 };
 
 struct Thread {
+  // Only ThreadQueues uses this.
+  struct Place {
+    bool is_ready = false;
+    int64_t due_ns = kForeverNs;  // when it must be looked at again, unless it is ready
+    uint64_t wait_ordinal = 0;    // of its current or last wait, among all of the machine
+  };
+
+  bool is_held() const { return is_stalled || process->is_stopped; }
+
   int tid = 0;
+  int first_tid = 0;  // orders threads by age, although execve() can change `tid`
+  Place place;
   std::string name;
   std::shared_ptr<Process> process;
   std::unique_ptr<Tracee> task;  // null once the thread has ended
@@ -127,6 +147,7 @@ struct Thread {
   uint64_t call_key = 0;     // a hash of its number, its first argument and its paths
   std::string call_text;     // only if calls are traced
   int64_t returned_ns = 0;   // from its last call, or 0
+  // ThreadQueues sets these two, and must be told when the fields below them change.
   std::optional<Wait> wait;
   std::optional<FutexWait> futex;
   std::function<const void*()> lock_holder;  // while it waits for a lock: who has that now

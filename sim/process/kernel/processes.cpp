@@ -3,6 +3,8 @@
 
 #include "core/check.h"
 #include "sim/process/kernel/kernel.h"
+#include "sim/process/kernel/terminal.h"
+#include "sim/process/tracer/address_space.h"
 
 namespace tally::sim::os {
 
@@ -21,6 +23,7 @@ int Process::add(FilePtr file, bool closes_on_exec, int least) {
     ++number;
   }
   require(static_cast<rlim_t>(number) < limit(RLIMIT_NOFILE).rlim_cur, EMFILE);
+  CHECK(file && !descriptors.contains(number));
   descriptors[number] = {std::move(file), closes_on_exec};
   return number;
 }
@@ -37,7 +40,7 @@ rlimit Process::limit(int resource) const {
   if (const auto set = limits.find(resource); set != limits.end()) return set->second;
   switch (resource) {
     case RLIMIT_NOFILE: return {16384, 65536};
-    case RLIMIT_STACK: return {8 << 20, 8 << 20};
+    case RLIMIT_STACK: return {kUsualStackBytes, RLIM_INFINITY};
     case RLIMIT_CORE: return {0, RLIM_INFINITY};
     default: return {RLIM_INFINITY, RLIM_INFINITY};
   }
@@ -54,10 +57,12 @@ std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
 
 Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task,
                            int tid) {
+  CHECK(task && !process->exit_status && tid == last_id_);
   Thread& thread = *threads_.emplace_back(std::make_shared<Thread>());
-  thread.tid = tid;
+  thread.first_tid = thread.tid = tid;
   thread.process = std::move(process);
   thread.task = std::move(task);
+  queues.note_change(thread);
   return thread;
 }
 
@@ -72,6 +77,8 @@ Owner Kernel::owner_of(int pid) const {
 }
 
 Thread* Kernel::find_thread(int tid) const {
+  const auto likely = std::ranges::lower_bound(threads_, tid, {}, &Thread::first_tid);
+  if (likely != threads_.end() && (*likely)->task && (*likely)->tid == tid) return likely->get();
   for (const auto& thread : threads_) {
     if (thread->task && thread->tid == tid) return thread.get();
   }
@@ -90,13 +97,22 @@ Thread* Kernel::last_thread_of(const Process& process) const {
 
 void Kernel::end_thread(Thread& thread) {
   if (!thread.task) return;
-  scheduler.end_wait(thread);
+  queues.end_wait(thread);
   if (breakdown.text.empty()) calls.release_futexes(*this, thread);
   thread.task.reset();
+  queues.remove(thread);
+  busy.forget(thread);
+  ended_tids_.push_back(thread.first_tid);
 }
 
 void Kernel::remove_ended_threads() {
-  std::erase_if(threads_, [](const auto& thread) { return !thread->task; });
+  if (ended_tids_.empty()) return;
+  const auto first =
+      std::ranges::lower_bound(threads_, std::ranges::min(ended_tids_), {}, &Thread::first_tid);
+  const auto has_ended = [](const auto& thread) { return !thread->task; };
+  const auto end = ended_tids_.size() == 1 ? first + 1 : threads_.end();
+  threads_.erase(std::remove_if(first, end, has_ended), end);
+  ended_tids_.clear();
 }
 
 void Kernel::end_process(Process& process, int status, int own_signal) {
@@ -117,6 +133,7 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   for (const auto& thread : threads_) {
     if (thread->process.get() == &process) end_thread(*thread);
   }
+  give_up_control(process);
   while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
   process.timers.clear();
   process.aio_contexts.clear();
@@ -163,7 +180,10 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   if (status != 0 && !is_stopped) refusals.blame_recent();
 }
 
-void Kernel::reap(int pid) { processes_.erase(pid); }
+void Kernel::reap(int pid) {
+  const auto taken = processes_.extract(pid);
+  CHECK(taken && taken.mapped()->exit_status);
+}
 
 bool Kernel::has_program() const {
   return std::ranges::any_of(processes_, [](const auto& one) { return one.second->command == 0; });
@@ -172,7 +192,7 @@ bool Kernel::has_program() const {
 void Kernel::end_all(std::optional<int> command) {
   const auto is_meant = [&](int number) { return command.value_or(number) == number; };
   for (const auto& thread : threads_) {
-    if (is_meant(thread->process->command)) scheduler.end_wait(*thread);
+    if (is_meant(thread->process->command)) queues.end_wait(*thread);
   }
   for (const auto& thread : threads_) {
     if (is_meant(thread->process->command)) end_thread(*thread);

@@ -11,10 +11,12 @@
 namespace tally::sim::os {
 namespace {
 
-constexpr uint64_t kMappingsTop = 0x7fff'f7ff'f000;
+// Linux leaves at least the first for the stack, and the second empty below it.
+constexpr uint64_t kStackRoomBytesMin = 128 << 20;
+constexpr uint64_t kStackGuardBytes = 1 << 20;
 
 bool fits(uint64_t address, uint64_t size) {
-  return size <= kStack.end && address <= kStack.end - size;
+  return size <= kStackEnd && address <= kStackEnd - size;
 }
 
 // Only some processors can keep a program from reading its code.
@@ -32,9 +34,9 @@ int64_t unless_exhausted(int64_t result) {
 
 }  // namespace
 
-AddressSpace::AddressSpace() {
+AddressSpace::AddressSpace() : mappings_end_(kStackEnd - kStackRoomBytesMin) {
   free_.add({kLowestAddress, kRuntimeAddress});
-  free_.add({kRuntimeEnd, kStack.end});
+  free_.add({kRuntimeEnd, kStackEnd});
 }
 
 bool AddressSpace::answer_call(Tracee& task) {
@@ -64,7 +66,7 @@ bool AddressSpace::answer_call(Tracee& task) {
 }
 
 uint64_t AddressSpace::place(uint64_t size, bool is_aligned) const {
-  const auto end = free_.highest_end(is_aligned ? size + kHugePageBytes : size, kMappingsTop);
+  const auto end = free_.highest_end(is_aligned ? size + kHugePageBytes : size, mappings_end_);
   require(end.has_value(), ENOMEM);
   return (*end - size) & -(is_aligned ? kHugePageBytes : kPageBytes);
 }
@@ -89,7 +91,8 @@ uint64_t AddressSpace::choose_address(const Arguments& arguments, const RealFd* 
                                      : size >= kHugePageBytes && !file->is_in_memory());
 }
 
-int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file, bool is_writable) {
+int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file, bool is_writable,
+                          OriginPtr origin) {
   auto& [address, size, protection, flags, number, offset] = arguments;
   address = choose_address(arguments, file);
   protection = with_readable_code(protection);
@@ -106,7 +109,8 @@ int64_t AddressSpace::map(Tracee& task, Arguments arguments, const RealFd* file,
 
   const std::optional<Patches> patches = is_code && is_of_file ? patches_of(*file) : std::nullopt;
   take(range, shares_file || patches);
-  if ((flags & MAP_GROWSDOWN) != 0) keep_empty({address - kStack.size(), address});
+  origins_.add({range, offset, std::move(origin)});
+  if ((flags & MAP_GROWSDOWN) != 0) keep_empty({address - kUsualStackBytes, address});
   if (is_code && !patches) generated.guard(task, range, protection);
   for (const auto& [at, byte] : patches.value_or(Patches())) {
     if (at - offset < range.size()) breakpoints.patch(task, address + at - offset, byte);
@@ -124,9 +128,9 @@ int64_t AddressSpace::unmap(Tracee& task, uint64_t address, uint64_t size) {
 int64_t AddressSpace::protect(Tracee& task, uint64_t address, uint64_t size, uint64_t protection) {
   require(fits(address, size), ENOMEM);
   Range range{address, address + page_up(size)};
-  if ((protection & PROT_GROWSDOWN) != 0 && address >= kStack.begin) {  // it has already grown
-    range.begin = kStack.begin;
-    protection &= ~uint64_t{PROT_GROWSDOWN};
+  if ((protection & PROT_GROWSDOWN) != 0 && address >= stack_.begin) {  // it has already grown
+    range.begin = stack_.begin;
+    stack_protection_ = protection &= ~uint64_t{PROT_GROWSDOWN};
   }
   protection = with_readable_code(protection);
   const int64_t result = task.inject(SYS_mprotect, {range.begin, range.size(), protection});
@@ -155,6 +159,7 @@ int64_t AddressSpace::remap(Tracee& task, Range old, uint64_t size, uint64_t fla
     target = place(size, size % kHugePageBytes == 0);
   }
   const bool is_settled = settled_.around(old.begin).has_value();
+  const std::optional<Origins::Part> shown = origins_.at(old.begin);
   const uint64_t guarded = generated.release(task, old);  // Linux wants one protection
   if (target != old.begin && size == old.size()) {        // only since 6.17, it would move several
     const auto holds = [&](const Mapping& one) {
@@ -167,6 +172,7 @@ int64_t AddressSpace::remap(Tracee& task, Range old, uint64_t size, uint64_t fla
   if (result < 0) return result;
   if ((flags & MREMAP_DONTUNMAP) == 0) forget(old);
   take({target, target + size}, is_settled);
+  if (shown) origins_.add({{target, target + size}, shown->offset, shown->origin});
   if (guarded != 0) generated.guard(task, {target, target + size}, guarded);
   return result;
 }
@@ -181,6 +187,22 @@ uint64_t AddressSpace::move_break(Tracee& task, uint64_t address) {
   return heap_.end = address;
 }
 
+void AddressSpace::begin_stack(Tracee& task, uint64_t size, uint64_t protection) {
+  mappings_end_ = std::min(mappings_end_, kStackEnd - page_up(size) - kStackGuardBytes);
+  stack_protection_ = protection;
+  grow_stack(task, size);
+}
+
+void AddressSpace::grow_stack(Tracee& task, uint64_t size) {
+  const uint64_t floor =
+      std::max(mappings_end_, free_.around(stack_.begin - 1).value_or(stack_).begin);
+  const uint64_t begin = std::max(kStackEnd - page_up(size), floor + kStackGuardBytes);
+  if (begin >= stack_.begin) return;
+  constexpr uint64_t kFlags = MAP_PRIVATE | MAP_FIXED | MAP_ANONYMOUS;
+  must_succeed(map(task, {begin, stack_.begin - begin, stack_protection_, kFlags}), "map a stack");
+  stack_.begin = begin;
+}
+
 void AddressSpace::take(Range range, bool is_settled) {
   forget(range);
   free_.remove(range);
@@ -190,6 +212,7 @@ void AddressSpace::take(Range range, bool is_settled) {
 void AddressSpace::forget(Range range) {
   free_.add({std::max(range.begin, kLowestAddress), range.end});
   settled_.remove(range);
+  origins_.remove(range);
   generated.forget(range);
   breakpoints.forget(range);
 }

@@ -3,7 +3,7 @@
 
 #include <elf.h>
 
-#include "sim/process/tracer/ranges.h"
+#include "sim/process/tracer/origins.h"
 #include "sim/process/tracer/tracee.h"
 
 namespace tally::sim::os {
@@ -14,6 +14,7 @@ struct Executable {
   Executable(std::shared_ptr<RealFd> content, int error);
 
   std::shared_ptr<RealFd> file;
+  OriginPtr origin;
   Elf64_Ehdr header;
   std::vector<Elf64_Phdr> segments;  // those to load
   Range extent{UINT64_MAX, 0};       // of their pages
@@ -25,6 +26,6 @@ struct Executable {
 // Also maps the stack and sets rip. Returns the entries of the auxiliary vector that say where
 // things are.
 std::map<uint64_t, uint64_t> load(Tracee& task, const Executable& program,
-                                  const std::optional<Executable>& loader);
+                                  const std::optional<Executable>& loader, uint64_t stack_bytes);
 
 }  // namespace tally::sim::os
