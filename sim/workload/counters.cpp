@@ -87,27 +87,34 @@ std::string describe_operation(const Operation& operation) {
 
 }  // namespace
 
-std::string spell_out_operations(std::string reason, const History& history,
+FailureText spell_out_operations(std::string_view reason, const History& history,
                                  const std::vector<size_t>& culprits) {
+  std::map<size_t, size_t> mentions;  // the operations, by their places in `reason`
   for (const size_t index : culprits) {
     const std::string told = checker::describe(history[index]);
-    const std::string words = describe_operation(history[index]);
-    for (size_t at = reason.find(told); at != std::string::npos; at = reason.find(told, at)) {
-      reason.replace(at, told.size(), words);
-      at += words.size();
-    }
+    for (size_t at = reason.find(told); at != reason.npos; at = reason.find(told, at + 1))
+      mentions[at] = index;
   }
-  return reason;
+  FailureText text;
+  size_t done = 0;
+  for (const auto& [at, index] : mentions) {
+    const bool begins_line = at > done && reason[at - 1] == ' ';
+    text += std::string(reason.substr(done, at - done - (begins_line ? 1 : 0)));
+    const std::string words = describe_operation(history[index]);
+    text += begins_line ? FailureText::sentence(words, "") : words;
+    done = at + checker::describe(history[index]).size();
+  }
+  return text + std::string(reason.substr(done));
 }
 
 std::optional<Violation> disorder_in(const History& history, RunResult& result) {
   const CheckResult checked = check_history(history, CheckOptions{});
   if (checked.verdict == CheckResult::Verdict::kOk) return std::nullopt;
-  const std::string text = spell_out_operations(checked.reason, history, checked.culprits);
+  const FailureText text = spell_out_operations(checked.reason, history, checked.culprits);
   if (checked.verdict == CheckResult::Verdict::kViolation)
     return Violation{Oracle::kLinearizability, "no order explains what clients saw", text, 0,
                      checked.culprits};
-  result.set_verdict(RunResult::Verdict::kUndecided, text);
+  result.set_verdict(RunResult::Verdict::kUndecided, text.text());
   return std::nullopt;
 }
 
@@ -316,11 +323,11 @@ void CounterWorkload::report_disorder(Violation found, Oracles& oracles) const {
   if (blame_increment(name, "no order explains the answers for " + name, oracles)) return;
   if (const auto failed =
           name.starts_with(kRecordPrefix) ? find_applied_failure(history_, name) : std::nullopt) {
-    found.message = fmt::format("{} would explain this if it was applied. {}",
-                                describe_operation(history_[*failed]), found.message.text());
+    found.message = describe_operation(history_[*failed]) +
+                    " would explain this if it was applied. " + found.message;
     culprits.insert(culprits.begin(), *failed);
   }
-  oracles.violate(found.oracle, found.clause, found.message.text(), culprits);
+  oracles.violate(found.oracle, found.clause, found.message, culprits);
 }
 
 void CounterWorkload::judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) {

@@ -91,9 +91,9 @@ class CounterWorkload final : public Workload {
 std::optional<Violation> disorder_in(const History& history, RunResult& result);
 
 // Makes `reason`, an error message from the linearizability checker, easier to read. The message
-// mentions client operations in a terse notation, and this function spells them out in words.
-// `culprits` holds the indexes of these operations in `history`.
-std::string spell_out_operations(std::string reason, const History& history,
+// mentions client operations in a terse notation, and this function spells them out in words,
+// each on a new line. `culprits` holds the indexes of these operations in `history`.
+FailureText spell_out_operations(std::string_view reason, const History& history,
                                  const std::vector<size_t>& culprits);
 
 }  // namespace tally::sim

@@ -10,11 +10,11 @@ std::string fingerprint(const Violation& violation) {
   return printable(std::string(name_of(violation.oracle)) + ": " + violation.clause);
 }
 
-void Oracles::violate(Oracle oracle, std::string_view clause, std::string message,
+void Oracles::violate(Oracle oracle, std::string_view clause, const FailureText& message,
                       std::vector<size_t> operations, std::vector<InvolvedRequest> requests,
                       LogIndex entry) {
   if (violation_) return;
-  violation_ = {oracle, std::string(clause),   FailureText(std::move(message)).cleaned(),
+  violation_ = {oracle, std::string(clause),   message.cleaned(),
                 event_, std::move(operations), std::move(requests),
                 entry};
 }

@@ -94,7 +94,7 @@ class Oracles {
   // The first violation of the run, or nullopt if there is none.
   const std::optional<Violation>& violation() const { return violation_; }
   // Reports that a rule was broken. Only the first report of a run is kept.
-  [[gnu::cold]] void violate(Oracle oracle, std::string_view clause, std::string message,
+  [[gnu::cold]] void violate(Oracle oracle, std::string_view clause, const FailureText& message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
   void replace_violation(Violation other) { violation_ = std::move(other); }

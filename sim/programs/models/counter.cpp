@@ -68,8 +68,13 @@ class CounterModel final : public Model {
   Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
     const History counters = operations_of(history);
     CheckResult result = check_history(counters, CheckOptions{});
-    result.reason = spell_out_operations(result.reason, counters, result.culprits);
-    return name_disorder(result, counters, history);
+    const FailureText text = spell_out_operations(result.reason, counters, result.culprits);
+    result.reason = text.text();
+    Checked checked = name_disorder(result, counters, history);
+    for (Finding& finding : checked.findings) {
+      if (finding.message == result.reason) finding.message = text;
+    }
+    return checked;
   }
 };
 

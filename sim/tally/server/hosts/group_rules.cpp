@@ -34,7 +34,7 @@ void GroupRules::after_step(size_t group, const Node& node, uint64_t start_count
   rules.after_step({node.raft().id(), start_count, NodeView(node)});
   if (const std::optional<Violation>& found = rules.violation()) {
     oracles_.violate(found->oracle, found->clause,
-                     fmt::format("in group {}: {}", group + 1, found->message.text()));
+                     fmt::format("in group {}: ", group + 1) + found->message);
   }
 }
 
