@@ -100,6 +100,7 @@ class OwnFiles(unittest.TestCase):
         story = self.write("story.txtpb", "params { event_count_max: 1000 }\n")
         self.sim("shrink", story, "--for", "100ms", "--out", story, code=0)
         self.assertIn("Shrunk from", story.read_text())
+        self.expect_refusal("mine.txtpb", *SHRINK, "--out", "mine.txtpb", text="seed: 1\n")
         self.sim(*SWEEP, "--junit", self.write("junit.xml", OTHER_JUNIT), code=1)
 
     def test_a_named_file_may_be_a_link_or_a_stream(self):

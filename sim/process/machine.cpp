@@ -268,6 +268,15 @@ void Machine::send_signal(int signal) {
 }
 
 int Machine::stop_signal() const { return kernel_->program.stop_signal; }
+
+std::vector<Deeds> Machine::deeds() const {
+  std::vector<Deeds> all;
+  for (const auto& [pid, process] : kernel_->processes()) {
+    if (process->command == 0 && !process->exit_status) all.push_back(deeds_of(*kernel_, *process));
+  }
+  return all;
+}
+
 bool Machine::is_running() const { return kernel_->has_program(); }
 bool Machine::has_fixed_port() const { return kernel_->sockets->has_fixed_port(); }
 std::optional<ProgramExit> Machine::exit() const { return kernel_->program.exit; }

@@ -68,6 +68,8 @@ class Machine {
   void send_signal(int signal);
   // The last signal of send_signal() since the start of the program, or 0.
   int stop_signal() const;
+  // Of the processes of the program that run now.
+  std::vector<Deeds> deeds() const;
   // True while a process of the program exists. If the started program exits with 0, its children
   // run on, as a daemon does. Any other end of it ends them too.
   bool is_running() const;

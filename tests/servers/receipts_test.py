@@ -74,6 +74,22 @@ class Runners(CompiledTest):
             self.write("CTestTestfile.cmake", CTEST % body)
             self.check("ctest --repeat until-pass:2", *expected)
 
+    @testing.needs("ctest", "go")
+    def test_the_tests_within_a_command_of_ctest_keep_their_names(self):
+        self.write("CTestTestfile.cmake", "add_test(unit ./a.test -test.v)")
+        for body, name in (('t.Fatal("no")', "TestSave fails at a_test.go:4"),
+                           ('panic("no")', "TestSave crashes at a_test.go:4"),
+                           ("os.Exit(3)", "TestSave breaks off")):
+            self.write("a_test.go", GO % body)
+            subprocess.run(["go", "test", "-vet=off", "-c", "-o", "a.test", "a_test.go"],
+                           cwd=self.folder, check=True)
+            self.check("ctest --output-on-failure", "fails", 1, f"{name} (test)")
+
+    def test_a_test_of_a_runner_is_no_failure(self):
+        self.write("a.py", UNITTEST % "unittest.TextTestRunner().run("
+                   "unittest.FunctionTestCase(lambda: 1 / 0))")
+        self.check(f"{PYTHON} -B -m unittest -v a", "passes", 0, "seems to fail")
+
     def test_a_sweep_names_the_variables_that_it_has_dropped(self):
         self.write("a.sh", 'echo 1..1; [ "$SWITCH" ] && echo ok 1 || echo "ok 1 # SKIP"')
         how = {"env": {"PATH": os.environ["PATH"], "SWITCH": "secret", "TERM": "dumb"}}
@@ -155,6 +171,12 @@ class Handlers(CompiledTest):
                 (f"{PYTHON} -c 'import fast_loop' || echo plain", True),
                 (f"{PYTHON} -c 'import os; os.new_call' || echo plain", True),
                 (f"a=$({crash} pass)", True),
+                (f"{crash} 'socket.socket().connect_ex((\"127.0.0.1\", 1)); None.x'", True),
+                (f"(while :; do {crash} pass; sleep 0.05; done) &", False),
+                (f"(while :; do {crash} 'os.path.exists(\"m\") and time.sleep(0.1) or "
+                 "os.path.exists(\"m\") and time.sleep(99); os.mkdir(\"m\")'; done) &", False),
+                (f"{PYTHON} -c 'import subprocess, sys, time; subprocess.Popen(sys.argv[1:]); "
+                 f"time.sleep(0.3)' {crash} pass", False),
                 (f"set -e; {crash} pass", False),
                 (f"{crash} pass &", False),
                 (f"{PYTHON} ${{0%/*}}/defect.py", False),

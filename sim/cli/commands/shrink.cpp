@@ -164,7 +164,11 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
 
   // Check immediately whether the output file can be written. Otherwise, the user would notice a
   // wrong path only after a minute of work.
-  if (const int code = check_named_file("--out", options.out, FileKind::kScenario); code != kExitOk)
+  std::error_code ignored;
+  const bool is_in_place = std::filesystem::equivalent(options.out, options.run.scenario, ignored);
+  if (const int code = check_named_file("--out", options.out,
+                                        is_in_place ? FileKind::kScenario : FileKind::kStory);
+      code != kExitOk)
     return code;
   sim::Scenario kept;
   error = keep_failed_expectation(loaded.scenario, spec, kept);

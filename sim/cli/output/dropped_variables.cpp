@@ -30,7 +30,8 @@ std::string_view name_in(std::string_view variable) {
 
 }  // namespace
 
-std::string dropped_variables_row(const sim::Subject& subject, const sim::TestRun* test) {
+std::string dropped_variables_row(const sim::Subject& subject, const sim::TestRun* test,
+                                  bool has_passed) {
   if (test == nullptr || test->skipped_count == 0) return {};
   const auto& command = subject.source.command;
   // A cluster file gives its variables whatever the shell has.
@@ -41,9 +42,14 @@ std::string dropped_variables_row(const sim::Subject& subject, const sim::TestRu
   }
   for (const std::string& given : command->environment()) names.erase(name_in(given));
   if (names.empty()) return {};
+  // Most suites skip a few tests in any case, and some shells have a hundred variables.
+  const size_t shown_count = has_passed ? std::min<size_t>(names.size(), 6) : names.size();
+  const std::string rest =
+      shown_count < names.size() ? fmt::format(" and {} more", names.size() - shown_count) : "";
+  names.erase(std::next(names.begin(), static_cast<ptrdiff_t>(shown_count)), names.end());
   return labelled("note", fmt::format("tests were skipped. These variables of yours were dropped, "
-                                      "and --env NAME passes one: {}",
-                                      fmt::join(names, ", ")));
+                                      "and --env NAME passes one: {}{}",
+                                      fmt::join(names, ", "), rest));
 }
 
 }  // namespace tally::tools

@@ -243,7 +243,7 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
   }
   text += labelled("tested", tested);
   text += wording.checked(result) + excuse_rows(result) + remark_rows(result.remarks) +
-          dropped_variables_row(subject, result.test ? &*result.test : nullptr) +
+          dropped_variables_row(subject, result.test ? &*result.test : nullptr, result.is_ok()) +
           advice_text(result, subject, flags);
   text += labelled_command("replay", run_command_line(result.seed, flags));
   text +=

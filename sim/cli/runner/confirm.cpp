@@ -123,7 +123,7 @@ void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
             : "Check the commands, the ports and the model in the cluster file, and the "
               "answers of its clients. If they are right, the servers have a bug that needs no "
               "fault.\n";
-    help += dropped_variables_row(spec.subject, result.test ? &*result.test : nullptr);
+    help += dropped_variables_row(spec.subject, result.test ? &*result.test : nullptr, false);
   }
   // Some harnesses fail an assertion on purpose.
   const std::string offer = result.violates(sim::Oracle::kAssertion) && !spec.subject.source.command

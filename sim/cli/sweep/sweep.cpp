@@ -72,7 +72,8 @@ class Sweep {
     }
     options_.subject.calm_test = trial_.calm_test;
     if (trial_.calm_test) record_.fail_without_faults = trial_.calm_test->failed;
-    say(opening_text() + dropped_variables_row(options_.subject, trial_.calm_test.get()));
+    say(opening_text() +
+        dropped_variables_row(options_.subject, trial_.calm_test.get(), trial_.has_passed));
     const WorkerHooks hooks{[&](const RunResult& result) { add_result(result); },
                             [&](const RunResult& result) { add_cut_result(result); },
                             [&] { return should_stop(); }, [&] { return is_out_of_time(); },

@@ -58,6 +58,8 @@ struct Death {
   std::optional<ProgramExit> exit = {};  // unless it is stuck
   bool ends_program = false;             // no other process of it stays
   Deeds deeds = {};
+  std::string parent_program = {};  // without its folder; "" for process 1
+  bool is_awaited = false;          // its parent is blocked in a call of the wait() family
 };
 
 // What a process of the program, and not of a command, does with text that may be a log.

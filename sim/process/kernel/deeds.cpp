@@ -67,4 +67,16 @@ Deeds deeds_of(const Kernel& kernel, const Process& process) {
   return deeds;
 }
 
+Death with_deeds(const Kernel& kernel, const Process& process, Death death) {
+  death.deeds = deeds_of(kernel, process);
+  const Process* parent = kernel.find_process(process.parent);
+  if (parent == nullptr) return death;
+  death.parent_program = parent->program.substr(parent->program.rfind('/') + 1);
+  death.is_awaited = std::ranges::any_of(kernel.threads(), [&](const auto& thread) {
+    return thread->process.get() == parent && thread->wait &&
+           (thread->call_number == SYS_wait4 || thread->call_number == SYS_waitid);
+  });
+  return death;
+}
+
 }  // namespace tally::sim::os

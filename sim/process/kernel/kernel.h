@@ -262,5 +262,7 @@ void begin_deeds(const Kernel& kernel, Process& process);
 // The thread returns from its call with this result.
 void note_deed(const Kernel& kernel, Thread& thread, int64_t result);
 Deeds deeds_of(const Kernel& kernel, const Process& process);
+// Adds what `process` has done, and what its parent does.
+Death with_deeds(const Kernel& kernel, const Process& process, Death death);
 
 }  // namespace tally::sim::os

@@ -125,10 +125,11 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
     const auto stays = [&](const auto& one) {
       return one.first != process.pid && one.second->command == 0 && !one.second->exit_status;
     };
-    options.on_death({process.pid, last != nullptr ? last->tid : 0, own_signal,
-                      process.command != 0, process.program.substr(process.program.rfind('/') + 1),
-                      process.parent, how, ends_all || std::ranges::none_of(processes_, stays),
-                      deeds_of(*this, process)});
+    options.on_death(
+        with_deeds(*this, process,
+                   {process.pid, last != nullptr ? last->tid : 0, own_signal, process.command != 0,
+                    process.program.substr(process.program.rfind('/') + 1), process.parent, how,
+                    ends_all || std::ranges::none_of(processes_, stays)}));
   }
   for (const auto& thread : threads_) {
     if (thread->process.get() == &process) end_thread(*thread);

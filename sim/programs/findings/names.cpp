@@ -105,14 +105,15 @@ bool is_known_as(const Finding& finding, const std::string& text) {
   if (!finding.lookalike.empty() &&
       text == fingerprint(Violation{finding.oracle, finding.lookalike, {}}))
     return false;
-  if (finding.oracle == Oracle::kTest && !finding.who.empty()) return is_known_test(finding, text);
+  const auto has_it = [&](const std::string& clause) {
+    return has_text(finding.oracle, clause, text);
+  };
+  if (finding.oracle == Oracle::kTest && !finding.who.empty())
+    return is_known_test(finding, text) || std::ranges::any_of(finding.former_clauses, has_it);
   // The name of a server alone is no failure, and "db" is not "db-proxy".
   const size_t where_end = fingerprint_size(finding.oracle, how_and_where(finding));
   const auto says_how = [&](const std::string& whole, size_t begin, size_t end) {
     return begin < where_end && (end == whole.size() || end <= whole.size() - finding.who.size());
-  };
-  const auto has_it = [&](const std::string& clause) {
-    return has_text(finding.oracle, clause, text);
   };
   return has_text_where(finding.oracle, clause_of(finding), text, says_how) ||
          std::ranges::any_of(aliases_of(finding), has_it);

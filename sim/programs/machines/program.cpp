@@ -141,7 +141,7 @@ bool Program::start(const ProgramStart& command) {
   }
   endings_ = {};
   last_crash_.reset();
-  handled_crash_.reset();
+  workers_.on_start();
   last_line_ = {};
   started_at_ = programs_.now();
   entrypoint_advice_ = launch_.service ? "" : entrypoint_advice(command);

@@ -65,6 +65,8 @@ class Program {
   // The crash that has just ended a process of a command, if any.
   const Ending* command_crash() const;
   bool is_log_file(const std::string& path) const { return log_files_.is_log(path); }
+  // Call this when the run is over; see Workers::reconsider().
+  void reconsider_short_commands();
   // Reads the lines that have no end yet.
   void flush_lines();
   void write_core(int tid, int signal) const;
@@ -104,7 +106,6 @@ class Program {
   void add_to_log(std::string_view line, const OutputWrites& writes, bool is_in_file);
   void on_death(const Death& death);
   bool is_violent(const Death& death) const;
-  bool is_handled(const Death& death, const Ending& end) const;
   VirtualTime end_began_at() const;
 
   Programs& programs_;
@@ -124,7 +125,6 @@ class Program {
   Ending last_ending_;
   std::optional<Ending> last_crash_;
   std::optional<Ending> last_command_crash_;
-  std::optional<Ending> handled_crash_;  // the last one of a script's short command
   Workers workers_;
   LogFiles log_files_;
   std::pair<std::string, bool> last_line_;  // and whether it was in a file

@@ -8,17 +8,6 @@
 #include "sim/programs/machines/program.h"
 
 namespace tally::sim {
-namespace {
-
-// Python and Node give these names to the code of `-c`, `-e` and stdin.
-bool is_in_inline_code(const Ending& end) {
-  if (end.scene.stacks.empty() || end.scene.stacks[0].frames.empty()) return false;
-  const std::string& place = own_frame(end.scene.stacks[0]).line;
-  return place.starts_with("<string>") || place.starts_with("<stdin>") ||
-         place.starts_with("[eval]") || place.starts_with("[stdin]");
-}
-
-}  // namespace
 
 // Pipelines end by SIGPIPE, and `timeout` may send any signal, so for such an end the process must
 // be a server. Without memory, no process ends as it should.
@@ -28,14 +17,6 @@ bool Program::is_violent(const Death& death) const {
       (is_asked_for && !death.exit->is_out_of_memory))
     return false;
   return death.exit->is_out_of_memory || death.ends_program || workers_.is_server(death.deeds);
-}
-
-// Process 1 only reaps. No script means its command to die of a signal or of a programming error,
-// unless the command is a line of the script that probes for an attribute or a key.
-bool Program::is_handled(const Death& death, const Ending& end) const {
-  const bool is_meant = end.kind == Ending::Kind::kAbort || is_in_inline_code(end);
-  return is_meant && !death.ends_program && death.parent != 1 && death.own_signal == 0 &&
-         workers_.is_short_command(death.deeds);
 }
 
 void Program::on_death(const Death& death) {
@@ -52,7 +33,8 @@ void Program::on_death(const Death& death) {
   end.scene.node = number_;
   for (Stack& stack : end.scene.stacks) stack.machine = to_string(programs_.who(number_));
 
-  if (!death.is_of_command && death.exit->has_failed()) workers_.remember(death.deeds);
+  if (!death.is_of_command)
+    death.exit->has_failed() ? workers_.remember(death.deeds) : workers_.on_success(death.deeds);
 
   const bool is_last = death.ends_program && !death.is_of_command;
   if (is_last) {
@@ -64,18 +46,22 @@ void Program::on_death(const Death& death) {
   if (end.is_crash() && death.is_of_command) last_command_crash_ = end;
   if (end.is_crash() && !death.is_of_command) {
     last_crash_ = end;
-    if (is_handled(death, end)) {
-      handled_crash_ = end;
+    if (workers_.excuse(death, end))
       return programs_.findings.remark("a short command of a script fails: " + end.text());
-    }
     if (crash_listener_ && crash_listener_(end)) return;
-  } else if (is_last && death.exit->has_failed() && crash_listener_ && handled_crash_ &&
-             programs_.now() - handled_crash_->scene.at <= kMoment) {
-    crash_listener_(*handled_crash_);  // the script has not gone on
+  } else if (const std::optional<Ending>& excused = workers_.last_excused();
+             is_last && death.exit->has_failed() && crash_listener_ && excused &&
+             programs_.now() - excused->scene.at <= kMoment) {
+    crash_listener_(*excused);  // the script has not gone on
   }
   if (death.own_signal != 0 ||
       (!is_last && (end.is_crash() || (is_of_node && death.exit->has_failed()))))
     programs_.findings.remark("the process " + end.text());
+}
+
+void Program::reconsider_short_commands() {
+  const std::optional<Ending> crash = workers_.reconsider(machine_.deeds());
+  if (crash && crash_listener_) crash_listener_(*crash);
 }
 
 void Program::write_core(int tid, int signal) const {

@@ -21,15 +21,20 @@ class EndlessOutput {
   bool is_endless(VirtualTime at, uint64_t write_count, const TestOutput& output);
 
  private:
-  void note_progress(VirtualTime at, uint64_t write_count);
+  // Counts the lines since the last new one, or since the last look that has found more tests.
+  struct Repeats {
+    void add(VirtualTime at, std::string_view text);
+
+    std::set<uint64_t> hashes;  // up to a limit
+    uint64_t count = 0;
+    VirtualTime since{};
+  };
 
   const uint64_t more_count_;
-  std::set<uint64_t> shapes_;  // hashes of shape_of_line(), up to a limit
-  uint64_t test_count_ = 0;    // that had ended at the last look
-  // Since the last line with a new shape, or the last look that has found more tests.
-  VirtualTime progress_at_{};
-  uint64_t first_write_count_ = 0;
-  uint64_t repeat_count_ = 0;
+  Repeats same_;
+  Repeats similar_;                // by shape_of_line()
+  uint64_t line_write_count_ = 0;  // at the end of the last line
+  uint64_t test_count_ = 0;        // that had ended at the last look
 };
 
 }  // namespace tally::sim

@@ -46,6 +46,12 @@ void ProcessHost::destroy_node() {
         "a server syncs files outside its volumes, which each start loses");
 }
 
+void ProcessHost::finish() {
+  // After a failure, scripts have a good reason to try in vain.
+  if (!programs_.findings.failure()) program_.reconsider_short_commands();
+  failures_.finish();
+}
+
 void ProcessHost::run_soon() {
   if (has_process()) set_deadline(now());
 }

@@ -62,7 +62,7 @@ class ProcessHost : public Host {
   void end_fault(const Fault& fault);
   uint64_t delay_count(const Fault& fault) const { return delays_.count_of(fault); }
   // Call this when the run has ended.
-  void finish() { failures_.finish(); }
+  void finish();
   void take_risk(std::string_view name, std::span<const NodeId> peers = {}) {
     take_step({StepType::kRisk, name, peers});
   }

@@ -117,8 +117,9 @@ bool ServerRole::gives_up_on_disk(const Ending& end) const {
   return end.names_disk_error || programs_.now() - *life_.disk_trouble_at <= patience;
 }
 
-std::string ServerRole::age_text() const {
-  return fmt::format("{} ms after its {}", age() / ms(1), start_count() == 1 ? "start" : "restart");
+std::string ServerRole::age_text(VirtualTime at) const {
+  return fmt::format("{} ms after its {}", (at - life_.started_at) / ms(1),
+                     start_count() == 1 ? "start" : "restart");
 }
 
 const char* ServerRole::exit_rule() const {
@@ -136,7 +137,7 @@ bool ServerRole::judge_crash(const Ending& crash) {
   }
   if (!is_defect && has_damaged_disk()) return false;
   if (crash.kind == Ending::Kind::kAbort && excuse_abort(crash)) return false;
-  failures_.on_crash(crash, age_text(), exit_rule());
+  failures_.on_crash(crash, age_text(crash.scene.at), exit_rule());
   return true;
 }
 
@@ -185,7 +186,7 @@ void ServerRole::count_restart(bool has_failed) {
 }
 
 void ServerRole::report_exit(const FailureText& advice) {
-  failures_.report_exit(age_text(), exit_rule(), advice);
+  failures_.report_exit(age_text(programs_.now()), exit_rule(), advice);
 }
 
 }  // namespace tally::sim

@@ -130,7 +130,7 @@ class ServerRole : public ProcessHost {
   bool has_damaged_disk() const { return disk_state_ >= DiskState::kDamaged; }
   void note_disk_trouble();
   bool gives_up_on_disk(const Ending& end) const;
-  std::string age_text() const;
+  std::string age_text(VirtualTime at) const;
   const char* exit_rule() const;
   bool judge_crash(const Ending& crash);
   bool is_stuck_in_replacement() const;

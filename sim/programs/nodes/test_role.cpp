@@ -24,6 +24,16 @@ std::string fingerprint_of_test(const Finding& finding) {
 
 }  // namespace
 
+// A test may crash its own processes on purpose, and its files are no logs. So neither is judged.
+TestRole::TestRole(Programs& programs, NodeRecords& records, uint32_t number)
+    : ProcessHost(programs, records, number) {
+  program_.on_crash([this](const Ending& crash) {
+    constexpr size_t kCountMax = 1000;
+    if (crashes_.size() < kCountMax) crashes_.push_back(crash);
+    return false;
+  });
+}
+
 void TestRole::create_node() {
   CHECK(!began_at_, "no fault restarts the host of a test");
   narrate_name();
@@ -85,7 +95,7 @@ VirtualTime TestRole::judge_if_over() {
 std::string TestRole::why_late() const {
   std::string text = fmt::format("the program still runs after {} ms",
                                  with_commas((programs_.now() - programs_.calm_until()) / ms(1)));
-  if (prints_for_ever_) return text + ", and only prints the same lines again and again";
+  if (prints_for_ever_) return text + ", and keeps printing similar lines, but ends no test";
   if (calm_ == nullptr || calm_->is_cut_short) return text;
   return text +
          fmt::format(", although it takes {} ms without faults (--set duration_ms=N adds time)",
@@ -135,6 +145,7 @@ void TestRole::judge() {
   TestVerdict verdict = judge_test(report, {.node = number(),
                                             .exit = exit,
                                             .cause = program_.parting_end(),
+                                            .crashes = crashes_,
                                             .last_words = program_.last_words(),
                                             .why_late = why_late()});
   if (exit) programs_.say(number(), program_.exit_text());
@@ -147,7 +158,7 @@ void TestRole::judge() {
   set_doubtful_aside(findings);
   const std::string& sought = programs_.spec.sought_clause;
   std::ranges::stable_sort(findings, {}, [&](const Finding& one) {
-    return std::tuple(clause_of(one) != sought, short_clause_of(one) != sought,
+    return std::tuple(clause_of(one) != sought, std::ranges::count(aliases_of(one), sought) == 0,
                       fails_without_faults(one));
   });
   programs_.findings.report_independent(findings);

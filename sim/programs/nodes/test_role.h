@@ -16,10 +16,7 @@ namespace tally::sim {
 
 class TestRole final : public ProcessHost {
  public:
-  // A test may crash its own processes on purpose, and its files are no logs. So the host listens
-  // to neither.
-  TestRole(Programs& programs, NodeRecords& records, uint32_t number)
-      : ProcessHost(programs, records, number) {}
+  TestRole(Programs& programs, NodeRecords& records, uint32_t number);
 
   // The base classes explain the following functions.
   void on_cluster_ready() override;
@@ -47,6 +44,7 @@ class TestRole final : public ProcessHost {
   const TestRun* const calm_ = programs_.spec.subject.calm_test.get();
   TestOutput output_;
   EndlessOutput repeats_{calm_ == nullptr || calm_->is_cut_short ? 0 : 10 * calm_->call_count};
+  std::vector<Ending> crashes_;  // the first ones
   bool prints_for_ever_ = false;
   VirtualTime begins_at_ = VirtualTime::max();
   std::optional<VirtualTime> began_at_;

@@ -14,6 +14,23 @@ namespace tally::sim {
 namespace {
 
 constexpr const char* kAnyTest = "the test";
+constexpr const char* kTestCrashes = "crashes";
+
+std::string parting_words(const TestEnd& end) {
+  return clause_from(end.cause.symptom.empty() ? exit_text_of(end.exit.value())
+                                               : end.cause.symptom);
+}
+
+// A runner that starts each test in a process knows only that it has crashed.
+std::string how_of(const FailedTest& test, const TestEnd& end) {
+  if (test.how.empty()) return "fails";
+  if (test.how != kTestCrashes || !test.place.empty()) return test.how;
+  const auto crash = std::find_if(end.crashes.rbegin(), end.crashes.rend(), [&](const Ending& one) {
+    return one.scene.at <= test.at && test.at - one.scene.at <= kShutdownTime;
+  });
+  return crash == end.crashes.rend() ? test.how
+                                     : with_symptom(test.how, clause_from(crash->symptom));
+}
 
 Finding finding_of_test(const FailedTest& test, const std::string& how, uint32_t node) {
   const FailureText message = test.name + " " + how + FailureText::quoting("", test.reason);
@@ -24,6 +41,12 @@ Finding finding_of_test(const FailedTest& test, const std::string& how, uint32_t
           .who = clause_from(test.name),
           .former_name = clause_from(test.name),
           .scene = Scene{test.at, node}};
+}
+
+// Files of 0.7.0 know any failure of these runners by the command's last words.
+bool is_known_by_last_words(const FailedTest& test, const TestReport& report) {
+  constexpr std::string_view kRunners[] = {"ctest", "jest", "JUnit", "Maven", "mocha"};
+  return !test.is_nested && std::ranges::count(kRunners, report.runner) > 0;
 }
 
 Finding finding_of_hang(const TestReport& report, const TestEnd& end) {
@@ -69,10 +92,11 @@ std::optional<Finding> finding_of_end(const TestReport& report, const TestEnd& e
     finding.message += fmt::format(", although {} has not printed its last line", report.runner);
   finding.message +=
       cause.message.empty() ? end.last_words : FailureText::quoting("It says:", cause.message);
-  const std::string words = clause_from(cause.symptom.empty() ? how : cause.symptom);
+  const std::string words = parting_words(end);
   if (!report.running.empty()) {
     finding.who = finding.former_name = clause_from(report.running);
-    finding.rule = cause.is_crash() ? with_symptom("crashes", words) : how;
+    if (is_known_by_last_words({}, report)) finding.former_clauses = {words};
+    finding.rule = cause.is_crash() ? with_symptom(kTestCrashes, words) : how;
     return finding;
   }
   // Any failure may end with the same words, unless they are those of a crash.
@@ -90,12 +114,19 @@ std::optional<Finding> finding_of_end(const TestReport& report, const TestEnd& e
 TestVerdict judge_test(const TestReport& report, const TestEnd& end) {
   TestVerdict verdict;
   const bool has_succeeded = end.exit && !end.exit->has_failed();
+  // TAP needs no exit code.
+  if (has_succeeded && !report.failed.empty() && !report.has_sure_failure && !report.is_tap) {
+    verdict.remarks = {fmt::format("{} seems to fail, but the exit code is 0",
+                                   clause_from(report.failed.front().name))};
+    return verdict;
+  }
   for (const FailedTest& test : report.failed) {
-    Finding& finding = verdict.findings.emplace_back(
-        finding_of_test(test, test.how.empty() ? "fails" : test.how, end.node));
-    // TAP needs no exit code.
+    Finding& finding =
+        verdict.findings.emplace_back(finding_of_test(test, how_of(test, end), end.node));
     if (has_succeeded && !report.is_tap)
       finding.message += FailureText::sentence("The command exits with the code 0 all the same");
+    if (end.exit && !has_succeeded && is_known_by_last_words(test, report))
+      finding.former_clauses = {parting_words(end)};
   }
   for (const FailedTest& test : report.retried)
     verdict.findings.push_back(finding_of_test(test, "passes only on a retry", end.node));

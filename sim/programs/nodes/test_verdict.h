@@ -17,6 +17,7 @@ struct TestEnd {
   uint32_t node = 0;
   std::optional<ProgramExit> exit = {};  // empty if the command does not end
   Ending cause = {};                     // see Program::parting_end()
+  std::vector<Ending> crashes = {};      // of all its processes
   FailureText last_words = {};
   std::string why_late = {};  // without `exit`: how long it has run, as a sentence
 };

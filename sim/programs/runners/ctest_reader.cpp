@@ -1,5 +1,6 @@
 // Reads CMake's ctest, for which a test is a whole command. The command's output follows its
-// verdict with --output-on-failure, and gives the reason.
+// verdict with --output-on-failure, and gives the reason. If that is the output of another runner,
+// its failed tests stand in for the command.
 #include "sim/programs/runners/places.h"
 #include "sim/programs/runners/runner_reader.h"
 
@@ -8,7 +9,7 @@ namespace {
 
 class CtestReader : public RunnerReader {
  public:
-  void read(std::string_view line, size_t /*indent*/, Results& results) override {
+  void read(std::string_view line, size_t indent, Results& results) override {
     if (line.starts_with("Test project /")) {
       // This alone is no opening, because `ctest -N` only lists the tests.
       if (stage_ == Stage::kOpen) {
@@ -29,10 +30,37 @@ class CtestReader : public RunnerReader {
       stage_ = Stage::kOpen;
       results.running.add(name);
       test_.clear();
+      inner_ = nullptr;
     } else if (stage_ != Stage::kOpen) {
       if (stage_ == Stage::kResting) read_list(line, results);
-    } else if (!read_verdict(line, results) && !test_.empty()) {
-      read_output(line, results.fail(test_));
+    } else if (!read_verdict(line, results)) {
+      if (inner_ != nullptr) inner_->add(results.now, std::string(indent, ' ').append(line));
+      if (!test_.empty()) read_output(line, results.fail(test_));
+    }
+  }
+
+  void conclude(Results& results) const override {
+    for (const auto& [name, output] : outputs_) {
+      const TestReport inner = output.report();
+      if (results.failed.find(name) == nullptr || (inner.failed.empty() && inner.running.empty()))
+        continue;
+      FailedTest whole = results.failed.take(name);
+      bool is_explained = whole.how.empty();
+      for (FailedTest test : inner.failed) {
+        test.is_nested = true;
+        if (test.name == inner.running && test.how.empty()) test.how = whole.how;
+        is_explained |= !test.how.empty();
+        results.failed.insert(test);
+      }
+      if (!inner.running.empty()) {
+        results.failed.insert({.name = inner.running,
+                               .reason = whole.reason,
+                               .at = whole.at,
+                               .how = whole.how.empty() ? "breaks off" : whole.how,
+                               .is_nested = true});
+      } else if (!is_explained) {
+        results.failed.insert(whole);
+      }
     }
   }
 
@@ -58,6 +86,8 @@ class CtestReader : public RunnerReader {
     const std::string_view status = line.substr(name.size());
     results.running.take(name);
     test_.clear();
+    inner_ = nullptr;
+    outputs_.erase(std::string(name));
     // ctest runs a failed test again with --repeat until-pass, or with --rerun-failed.
     const FailedTest earlier =
         other_failures_.find(name) == nullptr ? results.failed.take(name) : FailedTest();
@@ -70,6 +100,7 @@ class CtestReader : public RunnerReader {
     } else {
       test_ = name;
       has_found_check_ = false;
+      if (outputs_.size() < kFailedCountMax) inner_ = &outputs_[test_];
       results.fail(name).how = has(status, "***Timeout")     ? kDoesNotEnd
                                : has(status, "***Exception") ? kCrashes
                                                              : "";
@@ -139,6 +170,8 @@ class CtestReader : public RunnerReader {
   TestList other_failures_;   // of earlier projects, whose tests may have the same names
   uint64_t child_count_ = 0;  // runs of ctest in a test's output that have not ended
   std::string test_;          // the failed test whose output is being printed, or ""
+  std::map<std::string, TestOutput> outputs_;  // of the failed tests
+  TestOutput* inner_ = nullptr;                // the one that is being printed
   bool has_found_check_ = false;
   uint64_t skipped_in_total_count_ = 0;
   uint64_t earlier_passed_count_ = 0;  // in the runs of ctest that have ended

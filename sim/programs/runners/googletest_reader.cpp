@@ -23,7 +23,7 @@ class GoogletestReader : public RunnerReader {
       test_ = after(line, "[ RUN      ] ");
       results.running.add(test_);
       announces_tests_ = true;
-      if (stage_ != Stage::kOpen) stage_ = Stage::kGuessed;
+      if (stage_ != Stage::kOpen && has(test_, ".")) stage_ = Stage::kGuessed;
     } else if (!test_.empty() && (!passed.empty() || !skipped.empty())) {
       ++(passed.empty() ? results.skipped_count : results.passed_count);
       end_test(results);

@@ -69,6 +69,8 @@ struct Results {
   bool has_tests = false;
   bool is_cut_short = false;
   bool lacks_last_line = false;
+  bool is_in_doubt = false;  // The runner seems to have run within a test.
+  bool has_sure_failure = false;
   bool is_tap = false;
   std::string broken_plan;
 };

@@ -48,12 +48,15 @@ struct Reading {
   void read(const Line& line) {
     results.now = line.at;
     reader->read(line.text, line.indent, results);
+    has_opened |= reader->stage() == Stage::kOpen || reader->stage() == Stage::kReporting ||
+                  reader->stage() == Stage::kDone;
   }
 
   Results concluded() const {
     Results copy = results;
     reader->conclude(copy);
     copy.lacks_last_line |= reader->stage() == Stage::kGuessed || reader->stage() == Stage::kOpen;
+    copy.has_sure_failure = has_opened && !copy.is_in_doubt && !copy.failed.empty();
     if (copy.runner.empty()) copy.runner = runner->name;
     return copy;
   }
@@ -61,6 +64,7 @@ struct Reading {
   const Runner* runner;
   std::unique_ptr<RunnerReader> reader;
   Results results;
+  bool has_opened = false;
 };
 
 // Such results leave the verdict to the exit code.
@@ -81,6 +85,7 @@ void add_up(const Results& part, Results& sum) {
   sum.has_tests |= part.has_tests;
   sum.is_cut_short |= part.is_cut_short;
   sum.lacks_last_line |= part.lacks_last_line;
+  sum.has_sure_failure |= part.has_sure_failure;
   sum.is_tap |= part.is_tap;
   if (sum.broken_plan.empty()) sum.broken_plan = part.broken_plan;
 }
@@ -93,6 +98,8 @@ class Sequence {
   }
 
   void read(const Line& line) {
+    // That is all which Go's tests print without -v.
+    ended_.may_hide_passes |= line.text == "PASS" && (!current_ || stage() == Stage::kResting);
     if (current_) current_->read(line);
     if (!current_ || stage() == Stage::kResting) look_for_opening(line);
     if (stage() == Stage::kDone) {
@@ -155,7 +162,8 @@ TestReport report_of(const Results& results) {
       .runner = says_nothing(results) ? "" : results.runner,
       .passed_count = results.passed_count,
       .skipped_count = results.skipped_count,
-      .lacks_last_line = results.lacks_last_line};
+      .lacks_last_line = results.lacks_last_line,
+      .has_sure_failure = results.has_sure_failure};
   for (const FailedTest& test : results.failed.all()) report.failed.push_back(presentable(test));
   for (const FailedTest& test : results.retried.all()) {
     if (results.failed.find(test.name) == nullptr && results.running.find(test.name) == nullptr)

@@ -23,6 +23,7 @@ struct FailedTest {
   // "" for a failed check or an exception. Otherwise what the runner reports, without numbers that
   // vary: "does not end" for the runner's own timeout, or "crashes".
   std::string how = {};
+  bool is_nested = false;  // It is a test of a runner that ctest has started.
 };
 
 struct TestReport {
@@ -49,6 +50,8 @@ struct TestReport {
   // A runner has opened, and its last line has not come. It may still have exited with the code 0.
   // This also holds after a crash or a hang, which the other fields may explain already.
   bool lacks_last_line = false;
+  // False if all of `failed` may be mere log lines, or the output of a test that tests a runner.
+  bool has_sure_failure = false;
 };
 
 class TestOutput {

@@ -22,6 +22,7 @@ class UnittestReader : public RunnerReader {
     } else if (is_last_line(line)) {
       run_count_ = number_at(after(line, "Ran "));
       results.note_run(*run_count_ == 0);
+      results.is_in_doubt = open_test_count_ > 0;
       results.passed_count += *run_count_;
       test_.clear();
       stage_ = Stage::kResting;
@@ -56,6 +57,12 @@ class UnittestReader : public RunnerReader {
 
   void read_progress(std::string_view line) {
     if (begins_with_test(line) && after(line, ")").starts_with(" ...")) stage_ = Stage::kOpen;
+    for (std::string_view rest = line; has(rest, " ..."); rest = after(rest, " ..."))
+      ++open_test_count_;
+    const std::string_view last = after_last(line, " ... ");
+    if (last == "ok" || last == "FAIL" || last == "ERROR" || last.starts_with("skipped ") ||
+        last == "expected failure" || last == "unexpected success")
+      --open_test_count_;
     // A mark follows the output of its test, so it begins a line.
     const std::string_view marks = line.substr(0, line.find_first_not_of(".sxEFu"));
     has_pass_mark_ |= has(marks, ".") || (marks == line && has(marks, "x")) || line == "ok" ||
@@ -95,6 +102,7 @@ class UnittestReader : public RunnerReader {
     return true;
   }
 
+  int64_t open_test_count_ = 0;  // that -v has announced, and that have no result yet
   bool follows_rule_ = false;
   bool has_pass_mark_ = false;
   bool has_skip_mark_ = false;

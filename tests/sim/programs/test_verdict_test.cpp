@@ -42,22 +42,26 @@ TEST(TestVerdict, APassNeedsAReceipt) {
     std::string output;
     std::optional<ProgramExit> exit;
     std::string said;  // the failures, or else why it is vacuous, or else the remarks
-  } cases[] = {{kPass + "PASS\n", ProgramExit{}, ""},
-               {kPass + kSkip + "PASS\n", ProgramExit{}, "Go skips 1 test"},
-               {"hello\n", ProgramExit{},
-                "no known test runner reports its tests, so only the exit code is judged"},
-               {kSkip + "PASS\n", ProgramExit{}, "no test has run, because Go has skipped 1 test"},
-               {"1..0\n", ProgramExit{}, "the command runs no test"},
-               {kPass, ProgramExit{}, "Go breaks off"},
-               {kRun, ProgramExit{}, "TestA exits with the code 0"},
-               {"1..2\nok 1\n", ProgramExit{}, "the test breaks its TAP plan"},
-               {kRetry, ProgramExit{}, "a.py::test_a passes only on a retry"},
-               {kFail, ProgramExit{1}, "TestA fails at a_test.go:9"},
-               {kFail, ProgramExit{}, "TestA fails at a_test.go:9"},
-               {kPass + "PASS\n", ProgramExit{3}, "exits with the code 3"},
-               {kRun, kSegfault, "TestA crashes: a dies of the signal 11: in save"},
-               {kRun, std::nullopt, "TestA does not end"},
-               {kFail, std::nullopt, "TestA fails at a_test.go:9; the test does not end"}};
+  } cases[] = {
+      {kPass + "PASS\n", ProgramExit{}, ""},
+      {kPass + kSkip + "PASS\n", ProgramExit{}, "Go skips 1 test"},
+      {"hello\n", ProgramExit{},
+       "no known test runner reports its tests, so only the exit code is judged"},
+      {kSkip + "PASS\n", ProgramExit{}, "no test has run, because Go has skipped 1 test"},
+      {"1..0\n", ProgramExit{}, "the command runs no test"},
+      {kPass, ProgramExit{}, "Go breaks off"},
+      {kRun, ProgramExit{}, "TestA exits with the code 0"},
+      {"1..2\nok 1\n", ProgramExit{}, "the test breaks its TAP plan"},
+      {kRetry, ProgramExit{}, "a.py::test_a passes only on a retry"},
+      {kFail, ProgramExit{1}, "TestA fails at a_test.go:9"},
+      {kFail, ProgramExit{}, "TestA fails at a_test.go:9"},
+      {"test primary ... FAILED\n", ProgramExit{}, "primary seems to fail, but the exit code is 0"},
+      {"PASS\n1..1\nok 1 # SKIP\n", ProgramExit{},
+       "no known test runner reports its tests, so only the exit code is judged"},
+      {kPass + "PASS\n", ProgramExit{3}, "exits with the code 3"},
+      {kRun, kSegfault, "TestA crashes: a dies of the signal 11: in save"},
+      {kRun, std::nullopt, "TestA does not end"},
+      {kFail, std::nullopt, "TestA fails at a_test.go:9; the test does not end"}};
   for (const auto& one : cases) {
     const TestVerdict verdict = verdict_on(one.output, one.exit);
     std::string said;
@@ -119,6 +123,11 @@ TEST(KnownLines, OfEarlierReleasesKeepMatching) {
       {failure_of(kRun, std::nullopt), "does not end", true},
       {failure_of("1..1\nnot ok 1 - connects twice\n", ProgramExit{1}), "test: connects", false},
       {failure_of("1..1\nnot ok 1 - connects twice\n", ProgramExit{1}), "connects", true},
+      {failure_of("0% tests passed, 1 tests failed out of 1\nThe following tests FAILED:\n1 - a "
+                  "(Failed)\n",
+                  ProgramExit{8}),
+       "test: exits with the code 8", true},
+      {failure_of(kFail, ProgramExit{1}), "test: exits with the code 1", false},
       {exit_of("db", "cannot open", "in read"), "ends without a cause: cannot open", true},
       {exit_of("db", "cannot open"), "db", false}};
   for (const auto& one : cases)
@@ -142,7 +151,7 @@ TEST(EndlessOutput, IsRepetitionWithoutProgress) {
   const auto endless_after = [](const auto& line_of, Duration pause) {
     EndlessOutput repeats(0);
     TestOutput output;
-    for (uint64_t count = 1; count <= 510'000; ++count) {
+    for (uint64_t count = 1; count <= 1'010'000; ++count) {
       const VirtualTime at(pause * static_cast<int64_t>(count));
       const std::string line = line_of(count);
       output.add(at, line);
@@ -151,9 +160,11 @@ TEST(EndlessOutput, IsRepetitionWithoutProgress) {
     }
     return uint64_t{0};
   };
-  const auto waits = [](uint64_t count) { return "waiting " + std::to_string(count); };
+  const auto waits = [](uint64_t) { return std::string("waiting"); };
   EXPECT_EQ(endless_after(waits, us(1)), 500'001U);
   EXPECT_EQ(endless_after(waits, ms(100)), 10'001U);
+  const auto counts = [](uint64_t count) { return "row " + std::to_string(count); };
+  EXPECT_EQ(endless_after(counts, ms(100)), 1'000'001U);
   const auto tests = [](uint64_t count) {
     return count == 1 ? std::string("TAP version 13") : "ok " + std::to_string(count - 1);
   };
