@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>  // allow(os-header): a project is read before any run
 
+#include "core/text.h"
 #include "sim/programs/config/compose_project.h"
 #include "sim/programs/config/containers.h"
 
