@@ -105,6 +105,7 @@ class GdbTest(CompiledTest):
         build, sweep, shrink, explain, debug = (
             line.split()[1:] for line in lines if line.startswith("$ "))
         subprocess.run(build, cwd=self.folder, check=True)
+        (self.folder / "story.txtpb").unlink()  # that of setUp(), which shrink would not replace
         text = self.sim(*sweep[1:], codes=(1,))
         shrink[2] = max(self.folder.glob("found/*.capsule"))
         text += self.sim(*shrink[1:]) + self.sim(*explain[1:], codes=(1,))

@@ -70,7 +70,20 @@ std::string result_json(const sim::JepsenHistory& history, const sim::TextCheck&
   return all.line();
 }
 
-std::string result_text(const CheckResult& result, sim::ModelKind kind) {
+// The reason for a counter is prose, in which each operation gets a line of its own.
+std::string counter_reason_text(const CheckResult& result, const History& history) {
+  std::string reason = result.reason;
+  for (const size_t index : result.culprits) {
+    const std::string told = " " + sim::checker::describe(history[index]);
+    for (size_t at = 0; (at = reason.find(told, at)) != std::string::npos;) reason[at] = '\n';
+  }
+  std::string text = "  ";
+  for (const char letter : reason) text += letter == '\n' ? "\n    " : std::string(1, letter);
+  return text + "\n";
+}
+
+std::string result_text(const CheckResult& result, const sim::JepsenHistory& history) {
+  const sim::ModelKind kind = history.kind;
   const char* noun = kind == sim::ModelKind::kCounter      ? "increment"
                      : kind == sim::ModelKind::kListAppend ? "transaction"
                                                            : "change";
@@ -79,7 +92,7 @@ std::string result_text(const CheckResult& result, sim::ModelKind kind) {
       counted(result.op_count, kind == sim::ModelKind::kListAppend ? noun : "operation"),
       sim::checker::describe_unknown_outcomes(result, noun));
   if (result.reason.empty()) return text;
-  return text + (kind == sim::ModelKind::kCounter ? sim::wrapped_lines(result.reason + "\n")
+  return text + (kind == sim::ModelKind::kCounter ? counter_reason_text(result, history.counters)
                                                   : result.reason + "\n");
 }
 
@@ -278,7 +291,7 @@ int read_and_judge(const CheckFlags& flags) {
   progress.wipe();
   fmt::print("{}", flags.json
                        ? result_json(history, check)
-                       : sim::wrapped_lines(result_text(result, history.kind) + check.assumptions));
+                       : sim::wrapped_lines(result_text(result, history) + check.assumptions));
   if (flags.explain) {
     // With --json, other programs read stdout, so the explanation for people goes to stderr.
     fmt::print(flags.json ? stderr : stdout, "{}",

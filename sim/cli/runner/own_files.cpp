@@ -91,7 +91,7 @@ bool is_empty_or_of_kind(const std::string& path, FileKind kind) {
     case FileKind::kPage: return is_own_page(*head);
     case FileKind::kResults: return is_own_results(*head);
     case FileKind::kCapsule: return is_own_capsule(*head);
-    case FileKind::kStory: return is_own_story(*head);
+    case FileKind::kStory: return is_own_story(*head) || is_own_capsule(*head);
     case FileKind::kScenario:
       return is_own_story(*head) || is_own_capsule(*head) || holds_scenario(path);
     case FileKind::kExport: return is_own_export(*head);

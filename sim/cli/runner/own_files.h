@@ -13,7 +13,7 @@ enum class FileKind : uint8_t {
   kPage,
   kResults,  // of a sweep
   kCapsule,
-  kStory,     // a scenario that shrinking has written
+  kStory,     // a scenario that shrinking has written, or a capsule
   kScenario,  // any scenario, also a capsule or one that the user has written
   kExport,    // of `report`, in any format
   kOwnJunit,

@@ -74,10 +74,12 @@ std::string FailureWatch::exit_symptom(const Ending& end, const std::string& err
 }
 
 Finding FailureWatch::finding_of(const Marked& marked) const {
-  FailureText says = FailureText::quoting("", marked.quote.lines());
-  says.headline =
-      fmt::format("{} {} {}", name_, marked.path.empty() ? "prints" : "writes to " + marked.path,
-                  marked.matched.empty() ? "a sanitizer's report" : "a text of fails_when");
+  // The line is the failure itself, so it stands in the headline, which shrunk stories repeat.
+  const std::vector<std::string> lines = marked.quote.lines();
+  FailureText says =
+      fmt::format("{} {} {}{}", name_, marked.path.empty() ? "prints" : "writes to " + marked.path,
+                  marked.matched.empty() ? "" : "a text of fails_when: ", lines.front());
+  for (size_t i = 1; i < lines.size(); ++i) says.evidence.push_back({"", "|", lines[i]});
   return {
       .oracle = Oracle::kProcess,
       .rule = marked.matched.empty() ? "a sanitizer reports an error" : "a server prints a failure",
