@@ -22,7 +22,8 @@ void begin_deeds(const Kernel& kernel, Process& process) {
                    .is_in_background = process.actions[SIGINT].is_ignored() && parent != nullptr &&
                                        !parent->actions[SIGINT].is_ignored()};
   for (const std::string& word : process.arguments) {
-    for (const char letter : word) process.deeds.command = draw(process.deeds.command, letter);
+    for (const char letter : word)
+      process.deeds.command = draw(process.deeds.command, static_cast<uint8_t>(letter));
     process.deeds.command = draw(process.deeds.command, 0) | 1U;
   }
   process.began_ns = kernel.now_ns();

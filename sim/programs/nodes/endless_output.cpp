@@ -11,7 +11,7 @@ namespace tally::sim {
 void EndlessOutput::Repeats::add(VirtualTime at, std::string_view text) {
   constexpr size_t kHashCountMax = 1'000'000;
   uint64_t hash = 0;
-  for (const char letter : text) hash = draw(hash, letter);
+  for (const char letter : text) hash = draw(hash, static_cast<uint8_t>(letter));
   ++count;
   if (hashes.size() == kHashCountMax || !hashes.insert(hash).second) return;
   count = 0;
