@@ -78,7 +78,25 @@ std::string program_name_in(const std::vector<std::string>& arguments) {
   constexpr std::string_view kInterpreters[] = {"env",  "sh",   "bash", "dash", "python",
                                                 "node", "perl", "ruby", "java"};
   std::string name;
-  for (const std::string& word : arguments) {
+  constexpr std::string_view kOptionsWithValue[] = {"-cp",
+                                                    "-classpath",
+                                                    "--class-path",
+                                                    "-p",
+                                                    "--module-path",
+                                                    "--add-opens",
+                                                    "--add-exports",
+                                                    "-r",
+                                                    "--require",
+                                                    "-I",
+                                                    "-W",
+                                                    "-X",
+                                                    "-o",
+                                                    "-u"};
+  for (size_t i = 0; i < arguments.size(); ++i) {
+    const std::string& word = arguments[i];
+    // Python's -u and -I take no value.
+    const bool is_python_switch = name.starts_with("python") && (word == "-u" || word == "-I");
+    if (!name.empty() && !is_python_switch && std::ranges::count(kOptionsWithValue, word) > 0) ++i;
     if (!name.empty() && (word.starts_with('-') || word.find('=') != word.npos)) continue;
     if (!name.empty() && word.find_first_of(" \n") != word.npos) break;  // the text of a script
     name = word.substr(word.rfind('/') + 1);

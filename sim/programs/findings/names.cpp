@@ -51,10 +51,6 @@ bool is_known_test(const Finding& finding, const std::string& text) {
   return has_text_where(Oracle::kTest, clause_of(finding), text, fits);
 }
 
-std::string joined_parts(std::string first, const std::string& second) {
-  return second.empty() ? std::move(first) : with_symptom(first, second);
-}
-
 std::string how_and_where(const Finding& finding) {
   return joined_parts(joined_parts(finding.rule, finding.symptom), finding.where);
 }
@@ -71,6 +67,10 @@ bool fits_any_end(Oracle oracle, std::string_view rule, const std::string& text)
 }
 
 }  // namespace
+
+std::string joined_parts(const std::string& first, const std::string& second) {
+  return second.empty() ? first : with_symptom(first, second);
+}
 
 bool is_about_answers(Oracle oracle) {
   return oracle != Oracle::kProcess && oracle != Oracle::kLiveness && oracle != Oracle::kSetup &&

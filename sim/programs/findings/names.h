@@ -9,6 +9,8 @@
 
 namespace tally::sim {
 
+// Appends a part to a name, unless it is empty.
+std::string joined_parts(const std::string& first, const std::string& second);
 // The fingerprint without the oracle.
 std::string clause_of(const Finding& finding);
 // See Violation::short_clause and aliases.

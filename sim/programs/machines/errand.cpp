@@ -93,10 +93,11 @@ std::vector<std::string> Errand::causes_of(const ProgramExit& exit) {
         clause_from(fmt::format("{} {}{}{}", test.name, test.how.empty() ? "fails" : test.how,
                                 test.place.empty() ? "" : " at ", test.place)));
   }
-  // A shell turns the signal of its command into an exit code.
-  constexpr int kSignalCodeMin = 128;
+  // Other commands may crash at the same time. A shell adds this to the signal of its command.
+  constexpr int kSignalCode = 128;
+  const int signal = exit.signal != 0 ? exit.signal : exit.code - kSignalCode;
   const Ending* crash = program_.command_crash();
-  if (crash != nullptr && (exit.signal != 0 || exit.code > kSignalCodeMin || all.empty())) {
+  if (crash != nullptr && crash->scene.signal == signal) {
     all.push_back(report.running.empty()
                       ? crash->symptom
                       : with_symptom(clause_from(report.running) + " crashes", crash->symptom));

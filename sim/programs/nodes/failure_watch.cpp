@@ -14,10 +14,6 @@ namespace {
 
 constexpr const char* kCrashRule = "a process crashes";
 
-std::string both(const std::string& first, const std::string& second) {
-  return second.empty() ? first : with_symptom(first, second);
-}
-
 std::string frames_of(const Ending& end) {
   return end.scene.stacks.empty() ? "" : top_frames_text(end.scene.stacks[0]);
 }
@@ -60,7 +56,7 @@ std::optional<Duration> FailureWatch::time_left() const {
 
 std::string FailureWatch::Marked::symptom() const {
   const std::string words = quote.symptom();
-  return words.find(matched) != words.npos ? words : both(matched, words);
+  return words.find(matched) != words.npos ? words : joined_parts(matched, words);
 }
 
 std::string FailureWatch::with_first_line(const std::string& symptom) const {
@@ -70,7 +66,7 @@ std::string FailureWatch::with_first_line(const std::string& symptom) const {
 }
 
 std::string FailureWatch::exit_symptom(const Ending& end, const std::string& error) const {
-  return both(with_first_line(error), frames_of(end));
+  return joined_parts(with_first_line(error), frames_of(end));
 }
 
 Finding FailureWatch::finding_of(const Marked& marked) const {
@@ -99,7 +95,7 @@ std::vector<std::string> FailureWatch::former_clauses(const Crash& crash,
   const std::string error =
       is_unrelated ? "" : program_.console_log().symptom(end.scene.at - kMoment);
   std::vector<std::string> clauses = {
-      with_symptom(kCrashRule, both(both(end.text(), error), frames_of(end)))};
+      with_symptom(kCrashRule, joined_parts(joined_parts(end.text(), error), frames_of(end)))};
   const bool has_error = !is_unrelated && !program_.console_log().symptom(end.began_at).empty();
   if (!lines_.empty()) clauses.insert(clauses.begin(), short_clause_of(finding_of(lines_.front())));
   clauses.insert(

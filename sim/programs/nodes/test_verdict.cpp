@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "core/text.h"
 #include "sim/explain/program_log.h"
@@ -21,15 +22,17 @@ std::string parting_words(const TestEnd& end) {
                                                : end.cause.symptom);
 }
 
-// A runner that starts each test in a process knows only that it has crashed.
+// A runner that starts each test in a process knows only that it has crashed. If different crashes
+// have just happened, nothing tells which is this test's.
 std::string how_of(const FailedTest& test, const TestEnd& end) {
   if (test.how.empty()) return "fails";
   if (test.how != kTestCrashes || !test.place.empty()) return test.how;
-  const auto crash = std::find_if(end.crashes.rbegin(), end.crashes.rend(), [&](const Ending& one) {
-    return one.scene.at <= test.at && test.at - one.scene.at <= kShutdownTime;
-  });
-  return crash == end.crashes.rend() ? test.how
-                                     : with_symptom(test.how, clause_from(crash->symptom));
+  std::set<std::string> symptoms;
+  for (const Ending& crash : end.crashes) {
+    if (crash.scene.at <= test.at && test.at - crash.scene.at <= kMoment)
+      symptoms.insert(crash.symptom);
+  }
+  return symptoms.size() == 1 ? with_symptom(test.how, clause_from(*symptoms.begin())) : test.how;
 }
 
 Finding finding_of_test(const FailedTest& test, const std::string& how, uint32_t node) {
@@ -114,6 +117,8 @@ std::optional<Finding> finding_of_end(const TestReport& report, const TestEnd& e
 TestVerdict judge_test(const TestReport& report, const TestEnd& end) {
   TestVerdict verdict;
   const bool has_succeeded = end.exit && !end.exit->has_failed();
+  for (const FailedTest& test : report.retried)
+    verdict.findings.push_back(finding_of_test(test, "passes only on a retry", end.node));
   // TAP needs no exit code.
   if (has_succeeded && !report.failed.empty() && !report.has_sure_failure && !report.is_tap) {
     verdict.remarks = {fmt::format("{} seems to fail, but the exit code is 0",
@@ -128,8 +133,6 @@ TestVerdict judge_test(const TestReport& report, const TestEnd& end) {
     if (end.exit && !has_succeeded && is_known_by_last_words(test, report))
       finding.former_clauses = {parting_words(end)};
   }
-  for (const FailedTest& test : report.retried)
-    verdict.findings.push_back(finding_of_test(test, "passes only on a retry", end.node));
   if (!end.exit) {
     verdict.findings.push_back(finding_of_hang(report, end));
   } else if (std::optional<Finding> finding = finding_of_end(report, end)) {

@@ -135,6 +135,16 @@ TEST(KnownLines, OfEarlierReleasesKeepMatching) {
         << one.line << ", " << clause_of(one.finding);
 }
 
+TEST(TestVerdict, GuessesNoCrashAndDropsNoRetry) {
+  const TestReport report{.failed = {{.name = "a", .how = "crashes"}}};
+  TestEnd end{.exit = ProgramExit{8}, .crashes = {{.symptom = "in f"}}};
+  EXPECT_EQ(clause_of(judge_test(report, end).findings.at(0)), "a crashes: in f");
+  end.crashes.push_back({.symptom = "in g"});
+  EXPECT_EQ(clause_of(judge_test(report, end).findings.at(0)), "a crashes");
+  EXPECT_EQ(clause_of(failure_of(kRetry + "test log ... FAILED\n", ProgramExit{})),
+            "a.py::test_a passes only on a retry");
+}
+
 TEST(KnownLines, AreNotOfferedForFailuresThatSayNothing) {
   EXPECT_EQ(text_to_offer(failure_of("errors while running\n", ProgramExit{8})), "");
   EXPECT_EQ(text_to_offer(failure_of("", std::nullopt)), "");
@@ -144,6 +154,10 @@ TEST(KnownLines, AreNotOfferedForFailuresThatSayNothing) {
 TEST(FailureNames, HaveTheScriptInPlaceOfItsInterpreter) {
   EXPECT_EQ(program_name_in({"/usr/bin/redis-server", "a.conf"}), "redis-server");
   EXPECT_EQ(program_name_in({"env", "A=b", "python3.11", "-S", "/here/db.py", "1"}), "db.py");
+  EXPECT_EQ(program_name_in({"java", "-cp", "/a.jar:/b.jar", "-Xmx1g", "db.Main", "a"}), "db.Main");
+  EXPECT_EQ(program_name_in({"java", "-jar", "/db.jar"}), "db.jar");
+  EXPECT_EQ(program_name_in({"python3", "-u", "-W", "error", "db.py"}), "db.py");
+  EXPECT_EQ(program_name_in({"node", "-r", "./hook.js", "db.js"}), "db.js");
   EXPECT_EQ(program_name_in({"sh", "-c", "exec db"}), "sh");
 }
 
