@@ -4,10 +4,10 @@
 
 #include <gtest/gtest.h>
 
-#include "core/text.h"
 #include "sim/programs/config/command_text.h"
 #include "sim/programs/findings/names.h"
 #include "sim/programs/nodes/endless_output.h"
+#include "sim/world/narrator.h"
 
 namespace tally::sim {
 namespace {
