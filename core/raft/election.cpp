@@ -16,6 +16,7 @@ void Raft::start_pre_vote() {
   if (role_ != Role::kCandidate) role_ = Role::kPreCandidate;
   leader_ = kNoNode;
   pre_votes_.assign(1, config_.id);
+  has_refused_older_log_ = false;
   reset_election_deadline();
   note(NoteKind::election_timeout, kNoNode, term().value() + 1);
   if (members().has_quorum(pre_votes_)) {
@@ -137,6 +138,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   // While a doubted leader keeps appending, every request is out of date when it arrives. So the
   // pre-vote only says that this leader should go, and the logs decide the vote.
   if (!is_up_to_date(request) && !(pre_vote && doubts_leader())) {
+    has_refused_older_log_ = true;
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_log_behind : NoteKind::vote_refused_log_behind,
         request.last_log_index.value(), log_.last_index().value());
@@ -262,6 +264,7 @@ void Raft::become_leader() {
   votes_.clear();
   pre_votes_.clear();
   quick_elections_left_ = 0;
+  has_refused_older_log_ = false;
   leadership_.emplace();
   leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());

@@ -172,6 +172,7 @@ void Raft::follow(NodeId leader, Term term) {
   leader_ = leader;
   leader_heard_at_ = now_;
   quick_elections_left_ = 0;
+  has_refused_older_log_ = false;
   reset_election_deadline();
 }
 

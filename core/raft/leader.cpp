@@ -248,7 +248,7 @@ void Raft::advance_members_change() {
     append_members(members().without_previous());
     return;
   }
-  if (members().is_voter(config_.id)) return;
+  if (members().is_voter(config_.id) || commit_index_ < leadership_->term_start_index) return;
   const Progress* next = best_successor();
   note(NoteKind::stepped_down_removed, kNoNode, term().value());
   if (next != nullptr) send(next->id, TimeoutNow{term()});

@@ -276,7 +276,7 @@ Duration Raft::round_timeout() const {
 void Raft::handle_timeouts() {
   if (!is_leader()) {
     if (now_ < election_deadline_) return test_leader();
-    if (is_repairing() || !may_campaign()) {
+    if (is_repairing() || !(may_campaign() || blocks_election())) {
       // This node must not start an election, because its log is damaged or because it is not
       // allowed to become the leader. It waits until a leader contacts it.
       leader_ = kNoNode;
@@ -376,25 +376,37 @@ std::vector<Member> Raft::reachable_members() const {
   return result;
 }
 
-// Returns true if this node may try to become the leader. Only voters may do so.
+// This node may have replaced a lost node with the same id. While it catches up with the log, it
+// reads old lists of members that still contain the lost node. The vote in these lists belongs to
+// the lost node, so this node must not use it.
+bool Raft::is_listed_in(const Members& members) const {
+  const Member* member = members.find(config_.id);
+  return member != nullptr &&
+         (config_.directory_id == 0 ||
+          is_listed_node(member->directory_id, config_.directory_id, config_.voters.empty()));
+}
+
+// Returns true if this node may try to become the leader, because it is a voter.
 //
 // A voter that is being removed from the group may still become the leader until its removal is
 // committed (thesis §4.2.2). Otherwise the group could be left without a leader. For example, the
 // removed voter may be the only node whose log contains the entry with the removal. Its log is then
 // longer than the logs of the other nodes, so it does not vote for any of them. If they cannot win
 // an election without its vote, only the removed voter itself can win.
-//
-// This node may have replaced a lost node with the same id. While it catches up with the log, it
-// reads old lists of members that still contain the lost node. The vote in these lists belongs to
-// the lost node, so this node must not use it.
 bool Raft::may_campaign() const {
-  const auto is_self = [&](const Member& member) {
-    return config_.directory_id == 0 ||
-           is_listed_node(member.directory_id, config_.directory_id, config_.voters.empty());
-  };
-  return std::any_of(members_history_.begin(), members_history_.end(), [&](const MembersAt& each) {
-    return each.members.is_voter(config_.id) && is_self(*each.members.find(config_.id));
+  return std::ranges::any_of(members_history_, [&](const MembersAt& each) {
+    return each.members.is_voter(config_.id) && is_listed_in(each.members);
   });
+}
+
+// Deviation: a learner campaigns, too, if it has refused a candidate because of its older log. That
+// log ends with a change of voters which a later leader has given up. In it, the learner has a
+// vote, so the candidate cannot win, and it may refuse all other voters in its turn. The learner
+// can win without a vote of its own. It leads until the voters have its log.
+bool Raft::blocks_election() const {
+  return has_refused_older_log_ && std::ranges::any_of(members_history_, [&](const auto& each) {
+           return is_listed_in(each.members);
+         });
 }
 
 // If `entry` contains a new list of the group's members, this node switches to that list at once.

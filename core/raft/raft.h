@@ -550,7 +550,9 @@ class Raft {
   void note(NoteKind kind, NodeId peer = kNoNode, uint64_t a = 0, uint64_t b = 0) {
     out_->notes.push_back(Note{kind, peer, a, b});
   }
+  bool is_listed_in(const Members& members) const;
   bool may_campaign() const;
+  bool blocks_election() const;
   void adopt_members_from(const Entry& entry);
   void forget_members_after(LogIndex last);
   void record_leader_lease(Duration lease);
@@ -699,6 +701,8 @@ class Raft {
   int quick_elections_left_ = 0;
   // True if this node has voted since it last knew a leader.
   bool awaits_winner_ = false;
+  // True if it has refused a candidate for its log since it last knew a leader, or campaigned.
+  bool has_refused_older_log_ = false;
   // When this node's newest vote became durable, and so was sent.
   Time voted_at_;
   // How long after its vote this node last heard of an election, and the most that the running

@@ -453,6 +453,10 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
     return refuse(envelope, Outcome::kNotApplied, Reason::kStopping, "the node is stopping");
   }
   has_new_input_ = true;
+  // A link that loses large packets may bring heartbeats, but no reports of progress.
+  if (const auto* append = std::get_if<AppendRequest>(&envelope.message)) {
+    readiness_.on_commit_index(node_of(envelope.from), append->commit_index, now());
+  }
   if (request == nullptr) return receive(std::move(envelope));
   metrics_.on_request(from_client, [this] { return now(); });
   // A client may not send a command with several operations directly. Only the Redis server that

@@ -74,7 +74,24 @@ bool AnswerOracle::is_unready(const Books& books) const {
 
 bool AnswerOracle::must_serve(const RaftHost& host, VirtualTime since) const {
   const Books& books = nodes_[host.number()];
-  return is_due(host, since) && books.behind_at < since && !is_behind(books);
+  return is_due(host, since) && books.behind_at < since && !is_behind(books) &&
+         long_write_at_ < since;
+}
+
+// A request may wait for the write before its own, too. A write that fills many segments can take
+// longer than that allows. One that makes no progress is no cause.
+void AnswerOracle::time_write(const Node& node, Books& books) {
+  const VirtualTime now = oracles_.event_time();
+  const bool has_advanced =
+      std::exchange(books.synced_part_count, node.synced_part_count()) != node.synced_part_count();
+  if (has_advanced && books.writing_since < now - timeout_ / 3) long_write_at_ = now;
+  const uint64_t durable = node.durable_persist_number();
+  if (std::exchange(books.durable_persist_number, durable) != durable) {
+    books.writing_since = VirtualTime::max();
+  }
+  if (durable < node.last_output().persist_number) {
+    books.writing_since = std::min(books.writing_since, now);
+  }
 }
 
 bool AnswerOracle::must_be_ready(const RaftHost& host, VirtualTime since) const {
@@ -221,6 +238,7 @@ void AnswerOracle::after_step(const RaftHost& host, const Node& node) {
     commit_times_.try_emplace(commit_times_.end(), node.raft().commit_index(), now);
   }
   if (books.serves_since != VirtualTime::max()) {
+    time_write(node, books);
     if (is_behind(books)) books.behind_at = now;
     if (is_unready(books)) books.unready_at = now;
   }

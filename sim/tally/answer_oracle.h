@@ -40,7 +40,7 @@ class AnswerOracle {
   // they are all members of the group, and know the newest feature level.
   void begin_service(const std::vector<uint32_t>& hosts, bool are_all_updated);
   // Returns true if only a stated limit may fail a request that has reached `host` at `since`.
-  // Load can put a follower behind, and then it may fail.
+  // Load can put a follower behind, or keep the disks busy for too long, and then it may fail.
   bool must_serve(const RaftHost& host, VirtualTime since) const;
   // The same for /readyz, which says no only at about a second behind.
   bool must_be_ready(const RaftHost& host, VirtualTime since) const;
@@ -110,6 +110,10 @@ class AnswerOracle {
     // When it was last too far behind to serve, and to be ready.
     VirtualTime behind_at = VirtualTime::min();
     VirtualTime unready_at = VirtualTime::min();
+    // The write to its log that is under way.
+    VirtualTime writing_since = VirtualTime::max();
+    uint64_t durable_persist_number = 0;
+    uint64_t synced_part_count = 0;
   };
   // A failure that a node has decided by itself.
   struct Failure {
@@ -123,6 +127,7 @@ class AnswerOracle {
   bool is_due(const RaftHost& host, VirtualTime since) const;
   Duration lag_after(LogIndex index) const;
   bool is_behind(const Books& books) const;
+  void time_write(const Node& node, Books& books);
   bool is_unready(const Books& books) const;
   void judge(const Failure& answer, bool is_final);
   void check_waiting(const RaftHost& host, Books& books);
@@ -141,6 +146,7 @@ class AnswerOracle {
   const Duration timeout_;
   // Priorities can move the leader of a further group at any time.
   VirtualTime handed_over_at_{};
+  VirtualTime long_write_at_ = VirtualTime::min();  // see time_write()
   bool are_all_updated_ = false;
   std::map<LogIndex, VirtualTime> commit_times_;  // by the last entry of each commit in service
   SessionOracle sessions_;

@@ -262,6 +262,12 @@ std::vector<Term> TallyOracles::committed_terms(LogIndex last) const {
 void TallyOracles::reset_log_to_snapshot(const TallyHost& host, ObservedNode& observed) {
   const EntryMark& base = host.node().raft().log().base();
   const uint64_t count = base.index.value();
+  // A write that is under way may still bring entries after the snapshot to the disk. The node has
+  // not acknowledged them and has forgotten them, so its next write may remove them.
+  if (observed.durable_index < base.index) {
+    observed.replacements.push_back(
+        {base.index + 1, Term(0), host.node().last_output().persist_number});
+  }
   // Later checks need the term and hash of every log entry, including the entries that the snapshot
   // has replaced. The node no longer has those entries, so take their terms and hashes from our
   // list of committed entries.
@@ -569,11 +575,19 @@ void TallyOracles::after_step(const TallyHost& host) {
   const Node& node = host.node();
   if (node.raft().hard_state() != observed.hard_state) check_term_and_vote(host, observed);
   bool campaigns = false;
+  bool still_blocks = observed.blocks_election;
   for (const Note& note : node.last_notes()) {
-    campaigns |= note.kind == NoteKind::election_timeout || note.kind == NoteKind::became_candidate;
+    using enum NoteKind;
+    campaigns |= note.kind == election_timeout || note.kind == became_candidate;
+    if (note.kind == leader_found || note.kind == candidate_yields) still_blocks = false;
+    if (note.kind == pre_vote_refused_log_behind || note.kind == vote_refused_log_behind) {
+      observed.blocks_election = still_blocks = true;
+    }
   }
   const bool could_campaign = !campaigns || may_campaign(host, observed);
+  observed.blocks_election = still_blocks;
   if (node.last_output().persist.reset) reset_log_to_snapshot(host, observed);
+  observed.durable_index = node.raft().durable_index();
   const LogIndex first = node.last_output().persist.first_index;
   std::erase_if(observed.replacements, [&](const Replacement& replacement) {
     return replacement.persist_number <= node.durable_persist_number();
@@ -727,7 +741,8 @@ MemberChanges TallyOracles::member_changes() const {
 }
 
 // Returns true if the node is a voter, or was one before a membership change that is not committed
-// yet. Only such nodes may begin an election (Raft thesis §4.2.2).
+// yet (Raft thesis §4.2.2), or is a member whose vote a candidate with an older log needs. Only
+// such nodes may begin an election.
 bool TallyOracles::may_campaign(const TallyHost& host, const ObservedNode& observed) {
   // Go through the node's member lists from newest to oldest.
   for (size_t i = observed.member_lists.size(); i-- > 0;) {
@@ -735,7 +750,8 @@ bool TallyOracles::may_campaign(const TallyHost& host, const ObservedNode& obser
     // Checking the node id is not enough, because a node that loses its disk is replaced by a new
     // node with the same id. find_in() also compares the id of the data directory, which differs
     // between the two nodes.
-    if (members.is_voter(host.id()) && host.find_in(members) != nullptr) return true;
+    const bool is_needed = members.is_voter(host.id()) || observed.blocks_election;
+    if (is_needed && host.find_in(members) != nullptr) return true;
     // `observed.commit_index` is the node's commit index from before the event that it has just
     // handled.
     const bool was_committed = list_index <= observed.commit_index;

@@ -160,7 +160,8 @@ class TallyOracles final : public RaftOracles {
     // The terms of the log entries. The first element is the term of the entry at index 1.
     std::vector<Term> terms;
   };
-  // A write that replaces the log from `index` on, where it begins with an entry of `term`.
+  // A write that replaces the log from `index` on, where it begins with an entry of `term`. If that
+  // is 0, the log ends there.
   struct Replacement {
     LogIndex index;
     Term term;
@@ -199,6 +200,9 @@ class TallyOracles final : public RaftOracles {
     std::vector<MembersAt> member_lists;
     DurableState on_disk;
     std::vector<Replacement> replacements;  // that are not durable yet
+    LogIndex durable_index;                 // as far as the node knew after its last step
+    // It has refused a candidate with an older log, and has followed no leader since.
+    bool blocks_election = false;
     // Entries that a node finds at its start are no promise until its first write. Until then,
     // this many are.
     size_t promised_count = SIZE_MAX;
