@@ -32,16 +32,19 @@ MemoryUse measure_memory(const Kernel& kernel, uint64_t more_bytes,
 }  // namespace
 
 void MemoryLimit::enforce(uint64_t more_bytes) {
-  // Policies: more than threads can take between their ticks, and than Linux's counters are off.
   constexpr uint64_t kNearBytes = 512 << 20;
+  // Policies: more than Linux's counters are off, and faster than a thread can get new pages.
   constexpr uint64_t kRoughBytes = 16 << 20;
+  constexpr uint64_t kBytesPerNs = 16;
   const uint64_t limit = kernel_.options.memory_bytes;
   more_bytes = std::min(more_bytes, limit);
   for (;;) {
     const uint64_t bound =
         inherited_bytes_ + measure_memory(kernel_, more_bytes, &Tracee::resident_bytes).bytes;
     is_near_ = bound + std::min(kNearBytes, limit / 2) > limit;
-    if (bound + kRoughBytes <= limit) return;
+    const uint64_t left = limit - std::min(limit, bound + kRoughBytes);
+    due_at_ = std::chrono::steady_clock::now() + std::chrono::nanoseconds(left / kBytesPerNs);
+    if (left > 0) return;
     // Linux counts a page that a copy shares with its original only in part, or not at all.
     if (inherited_bytes_ > 0) throw Breakdown{"the memory of a copy cannot be measured"};
     const MemoryUse use = measure_memory(kernel_, more_bytes, &Tracee::own_bytes);
@@ -51,6 +54,10 @@ void MemoryLimit::enforce(uint64_t more_bytes) {
     use.largest->is_out_of_memory = true;
     kernel_.end_process(*use.largest, SIGKILL);
   }
+}
+
+void MemoryLimit::enforce_if_due() {
+  if (std::chrono::steady_clock::now() >= due_at_) enforce();
 }
 
 }  // namespace tally::sim::os

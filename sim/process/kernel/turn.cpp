@@ -114,7 +114,7 @@ class Turn {
     constexpr unsigned kSilentSecondsMax = 10;
     for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
       std::optional<Stop> stop = task_.resume();
-      if (stop == Stop::kTick || kernel_.memory_limit.is_near()) kernel_.memory_limit.enforce();
+      kernel_.memory_limit.enforce_if_due();
       if (!thread_.task) return std::nullopt;
       if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
         stop = park_if_spinning(task_, size_t{32} * ticks);
