@@ -14,30 +14,39 @@ namespace {
 
 using State = Story::NodeState;
 
-// Adds the numbers that follow the word `prefix` in `text`. All oracles, and most adapters, write
-// "n2", "term 3" and "entry 4".
-void add_numbers(std::string_view text, std::string_view prefix, std::set<uint64_t>& numbers) {
+// Adds the numbers that follow the word `prefix` in `text`.
+template <class Number>
+void add_numbers(std::string_view text, std::string_view prefix, std::set<Number>& numbers) {
   for (size_t at = text.find(prefix); at != text.npos; at = text.find(prefix, at + 1)) {
     if (at > 0 && std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0) continue;
     uint64_t number = 0;
     std::from_chars(text.data() + at + prefix.size(), text.data() + text.size(), number);
-    if (number > 0 && numbers.size() < 4) numbers.insert(number);
+    if (number > 0 && numbers.size() < 4) numbers.emplace(number);
   }
+}
+
+// The code under test has only words for a failed check. Most write "n2", "term 3" and "entry 4".
+FailureText::Topics topics_in_own_words(std::string_view text) {
+  FailureText::Topics topics;
+  for (const char* prefix : {"entry ", "index ", "entries up to "})
+    add_numbers(text, prefix, topics.entries);
+  add_numbers(text, "term ", topics.terms);
+  add_numbers(text, "n", topics.nodes);
+  return topics;
 }
 
 class Sides {
  public:
   Sides(const Violation& violation, const Story& story) : story_(story) {
-    std::set<uint64_t> entries;
-    std::set<uint64_t> terms;
-    if (violation.entry > LogIndex(0)) entries.insert(violation.entry.value());
-    for (const char* prefix : {"entry ", "index ", "entries up to "}) {
-      add_numbers(violation.message.text(), prefix, entries);
-    }
-    add_numbers(violation.message.text(), "term ", terms);
-    add_numbers(violation.message.text(), "n", nodes_);
-    for (const uint64_t entry : entries) add_entry(LogIndex(entry));
-    for (const uint64_t term : terms) add_term(Term(term));
+    const bool is_own = violation.oracle == Oracle::kCheck || violation.oracle == Oracle::kSystem;
+    FailureText::Topics topics =
+        is_own ? topics_in_own_words(violation.message.text()) : violation.message.topics;
+    topics.entries.insert(violation.entry);
+    topics.entries.erase(LogIndex(0));
+    topics.terms.erase(Term(0));
+    for (const NodeId node : topics.nodes) nodes_.insert(node.value());
+    for (const LogIndex entry : topics.entries) add_entry(entry);
+    for (const Term term : topics.terms) add_term(term);
   }
 
   std::vector<TraceLine> lines;

@@ -41,8 +41,7 @@ void GeneralOracles::after_step(const RunningNode& running) {
   has_last_index_ = has_last_index_ || now.last_index > LogIndex(0);
   if (now.term < before.term) {
     violate(Oracle::kMonotone, "a term decreases",
-            fmt::format("n{} goes from term {} to {}", running.id.value(), before.term.value(),
-                        now.term.value()));
+            mentioning("{} goes from term {} to {}", running.id, before.term, now.term.value()));
   }
   if (now.is_leader() && (!before.is_leader() || now.term != before.term)) {
     check_leader(running, now);
@@ -82,9 +81,8 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
   if (first.node != running.id) {
     return violate(
         Oracle::kElectionSafety, "two leaders in one term",
-        fmt::format("n{} becomes the leader of term {}, but n{} was already elected in that term{}",
-                    running.id.value(), status.term.value(), first.node.value(),
-                    hint(first.node, first.unsynced_start)));
+        mentioning("{} becomes the leader of term {}, but {} was already elected in that term{}",
+                   running.id, status.term, first.node, hint(first.node, first.unsynced_start)));
   }
   for (LogIndex index = status.base_index + 1; index.value() <= committed_.size(); ++index) {
     const Committed& committed = committed_[index.value() - 1];
@@ -93,13 +91,12 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
       continue;
     return violate(
         Oracle::kLeaderCompleteness, "a leader lacks a committed entry",
-        fmt::format(
-            "n{} becomes the leader of term {}, but lacks entry {}{}, which n{} "
-            "committed in term {}{}",
-            running.id.value(), status.term.value(), index.value(),
+        mentioning(
+            "{} becomes the leader of term {}, but lacks entry {}{}, which {} committed in term "
+            "{}{}",
+            running.id, status.term, index,
             committed.term == Term(0) ? "" : fmt::format(" of term {}", committed.term.value()),
-            committed.node.value(), committed.committed_in.value(),
-            hint(committed.node, committed.unsynced_start)),
+            committed.node, committed.committed_in, hint(committed.node, committed.unsynced_start)),
         {}, {}, index);
   }
 }
@@ -109,10 +106,9 @@ void GeneralOracles::check_leader(const RunningNode& running, const NodeStatus& 
 void GeneralOracles::check_committed(const RunningNode& running, const NodeStatus& status,
                                      LogIndex checked) {
   if (status.commit_index > status.last_index && has_last_index_) {
-    return violate(
-        Oracle::kStateMachineSafety, "a commit index is beyond the end of the log",
-        fmt::format("n{} commits entry {}, but its log ends at entry {}", running.id.value(),
-                    status.commit_index.value(), status.last_index.value()));
+    return violate(Oracle::kStateMachineSafety, "a commit index is beyond the end of the log",
+                   mentioning("{} commits entry {}, but its log ends at entry {}", running.id,
+                              status.commit_index, status.last_index));
   }
   if (status.commit_index.value() > committed_.size())
     committed_.resize(status.commit_index.value());
@@ -126,13 +122,12 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
       committed = {running.id, status.term, entry.term, entry.hash, unsynced_start_of(running)};
     }
     if (!differs_from_committed(running, index)) continue;
-    return violate(
-        Oracle::kStateMachineSafety, "different entries are committed at one index",
-        fmt::format("n{} commits entry {} of term {}, but n{} has committed a different "
-                    "entry, of term {}, at that index{}",
-                    running.id.value(), index.value(), entry.term.value(), committed.node.value(),
-                    committed.term.value(), hint(committed.node, committed.unsynced_start)),
-        {}, {}, index);
+    return violate(Oracle::kStateMachineSafety, "different entries are committed at one index",
+                   mentioning("{} commits entry {} of term {}, but {} has committed a different "
+                              "entry, of term {}, at that index{}",
+                              running.id, index, entry.term, committed.node, committed.term,
+                              hint(committed.node, committed.unsynced_start)),
+                   {}, {}, index);
   }
 }
 
@@ -141,8 +136,8 @@ void GeneralOracles::check_state(const RunningNode& running, LogIndex applied) {
   const State& first = states_.try_emplace(applied, State{running.id, hash}).first->second;
   if (first.hash == hash) return;
   violate(Oracle::kStateMachineSafety, "the same entries lead to different states",
-          fmt::format("after entry {}, the state of n{} differs from the one that n{} had",
-                      applied.value(), running.id.value(), first.node.value()),
+          mentioning("after entry {}, the state of {} differs from the one that {} had", applied,
+                     running.id, first.node),
           {}, {}, applied);
 }
 

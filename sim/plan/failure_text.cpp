@@ -37,6 +37,9 @@ FailureText& FailureText::operator+=(const FailureText& more) {
     evidence.push_back({"", more.headline});
   }
   evidence.insert(evidence.end(), more.evidence.begin(), more.evidence.end());
+  topics.nodes.insert(more.topics.nodes.begin(), more.topics.nodes.end());
+  topics.entries.insert(more.topics.entries.begin(), more.topics.entries.end());
+  topics.terms.insert(more.topics.terms.begin(), more.topics.terms.end());
   return *this;
 }
 
@@ -70,6 +73,7 @@ FailureText FailureText::cleaned(size_t bytes_max) const {
     return printable(part) + (is_cut ? "..." : "");
   };
   FailureText clean = fit(headline);
+  clean.topics = topics;
   for (const Line& line : evidence) {
     if (is_cut) break;
     std::string words = fit(line.words);

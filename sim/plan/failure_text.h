@@ -2,11 +2,16 @@
 // stays data until it is printed, so that no layout has to tell Tally's words from a program's.
 #pragma once
 
+#include <fmt/format.h>
+
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
+
+#include "core/types.h"
 
 namespace tally::sim {
 
@@ -17,6 +22,24 @@ struct FailureText {
     std::string quote = {};  // a line that a program has printed
 
     bool operator==(const Line&) const = default;
+  };
+
+  // What a rule of Raft is broken about. An explanation tells how each of these came to be.
+  struct Topics {
+    std::set<NodeId> nodes;
+    std::set<LogIndex> entries;
+    std::set<Term> terms;
+
+    // These return how a sentence has it.
+    std::string add(NodeId node) { return fmt::format("n{}", nodes.insert(node).first->value()); }
+    uint64_t add(LogIndex entry) { return entries.insert(entry).first->value(); }
+    uint64_t add(Term term) { return terms.insert(term).first->value(); }
+    template <class Other>
+    Other add(Other other) {
+      return other;
+    }
+
+    bool operator==(const Topics&) const = default;
   };
 
   FailureText() = default;
@@ -47,6 +70,17 @@ struct FailureText {
 
   std::string headline;
   std::vector<Line> evidence;
+  Topics topics;
 };
+
+// As fmt::format(), but a node, an entry or a term among the arguments becomes a topic.
+template <class... Arguments>
+FailureText mentioning(
+    fmt::format_string<decltype(FailureText::Topics().add(std::declval<Arguments>()))...> format,
+    Arguments... arguments) {
+  FailureText text;
+  text.headline = fmt::format(format, text.topics.add(std::move(arguments))...);
+  return text;
+}
 
 }  // namespace tally::sim

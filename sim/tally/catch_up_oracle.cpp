@@ -29,11 +29,10 @@ void CatchUpOracle::after_step(const Node& node, RaftOracles& oracles) {
     const LogIndex before = std::exchange(known->second, follows_log ? match : LogIndex(0));
     if (before == LogIndex(0) || before < base_before || follower.is_silent) continue;
     if (match < before || match >= base) continue;
-    oracles.violate(
-        Oracle::kCatchingUp, "a follower needs snapshot after snapshot",
-        fmt::format("the leader n{} deletes its log up to entry {}, although n{} has "
-                    "got a snapshot from it, answers, and has only reached entry {}",
-                    raft.id().value(), base.value(), follower.id.value(), match.value()));
+    oracles.violate(Oracle::kCatchingUp, "a follower needs snapshot after snapshot",
+                    mentioning("the leader {} deletes its log up to entry {}, although {} has got "
+                               "a snapshot from it, answers, and has only reached entry {}",
+                               raft.id(), base, follower.id, match));
   }
 }
 

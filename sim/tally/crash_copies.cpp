@@ -51,7 +51,7 @@ Recovered CrashCopies::recover_copy(const SimDisk& disk, const WalConfig& config
 }
 
 // Returns what is wrong with `found` as the content of the disk of `observed`, or "".
-std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
+FailureText TallyOracles::crash_copy_error(const ObservedNode& observed,
                                            const Recovered& found) const {
   const bool is_damaged = found.outcome == Recovered::Outcome::kDamaged;
   if (found.outcome == Recovered::Outcome::kRefused || (is_damaged && !observed.repairing)) {
@@ -68,7 +68,7 @@ std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
   Term previous = found.base.term;
   for (const Entry& entry : found.entries) {
     if (entry.term < previous) {
-      return fmt::format("its entry {} would come from an older log", entry.index.value());
+      return mentioning("its entry {} would come from an older log", entry.index);
     }
     previous = entry.term;
   }
@@ -86,17 +86,17 @@ std::string TallyOracles::crash_copy_error(const ObservedNode& observed,
     const bool is_needed = was_lost || (i < held && terms[i] == term);
     if (!is_needed) break;
     if (i - base >= found.entries.size() || found.entries[i - base].term != term) {
-      return fmt::format("it would lack the committed entry {}", i + 1);
+      return mentioning("it would lack the committed entry {}", LogIndex(i + 1));
     }
   }
   return {};
 }
 
 void TallyOracles::check_crash_copy(const TallyHost& host, const Recovered& found) {
-  const std::string error = crash_copy_error(nodes_[host.number()], found);
+  const FailureText error = crash_copy_error(nodes_[host.number()], found);
   if (error.empty()) return;
   violate(Oracle::kDurability, "a crash after a disk call would do harm",
-          fmt::format("if the disk of {} lost its power now, {}", name_of(host), error));
+          mentioning("if the disk of {} lost its power now, ", host.id()) + error);
 }
 
 }  // namespace tally::sim

@@ -54,11 +54,10 @@ void IdleTimeOracle::after_step(const Node& node, RaftOracles& oracles) {
   if (std::exchange(work.late_after, raft.log().last_index()) != raft.log().last_index()) return;
   oracles.violate(
       Oracle::kLifetimes, "time stands still while nobody writes",
-      fmt::format("the leader n{} has appended nothing for {} ms after entry {}, although a "
-                  "counter or a key waits for the end of its lifetime",
-                  raft.id().value(),
-                  (node.estimated_log_time() - node.state().log_time()) / kNsPerMs,
-                  raft.log().last_index().value()));
+      mentioning("the leader {} has appended nothing for {} ms after entry {}, although a counter "
+                 "or a key waits for the end of its lifetime",
+                 raft.id(), (node.estimated_log_time() - node.state().log_time()) / kNsPerMs,
+                 raft.log().last_index()));
 }
 
 }  // namespace tally::sim

@@ -34,13 +34,11 @@ void LeaseOracle::after_step(const Node& node, TallyOracles& oracles) {
     const bool is_valid = lease_.term > handed_over_term_ && now < lease_.ends_at &&
                           oracles.clock_jump_total() == Duration(0);
     if (lease_.term < raft.term() && is_valid) {
-      oracles.violate(
-          Oracle::kReads, kLeaseClause,
-          fmt::format("n{} commits entry {} in term {}, but the lease of n{}, the leader of term "
-                      "{}, lasts until {} ms",
-                      raft.id().value(), raft.commit_index().value(), raft.term().value(),
-                      lease_.node.value(), lease_.term.value(),
-                      ms_text(lease_.ends_at.time_since_epoch().count())));
+      oracles.violate(Oracle::kReads, kLeaseClause,
+                      mentioning("{} commits entry {} in term {}, but the lease of {}, the leader "
+                                 "of term {}, lasts until {} ms",
+                                 raft.id(), raft.commit_index(), raft.term(), lease_.node,
+                                 lease_.term, ms_text(lease_.ends_at.time_since_epoch().count())));
     }
     lease_ = {raft.id(), raft.term(), appended_.front().second + length_};
   }
@@ -53,12 +51,12 @@ void LeaseOracle::check_reads(const Node& node, TallyOracles& oracles) {
       std::ranges::count(node.last_notes(), NoteKind::read_by_lease, &Note::kind) == 0) {
     return;
   }
-  oracles.violate(Oracle::kReads, kLeaseClause,
-                  fmt::format("n{} uses its lease to answer reads in term {} with commit index {}, "
-                              "but a newer leader has already committed entry {}",
-                              node.raft().id().value(), node.raft().term().value(), known.value(),
-                              oracles.committed_index().value()),
-                  {}, {}, oracles.committed_index());
+  oracles.violate(
+      Oracle::kReads, kLeaseClause,
+      mentioning("{} uses its lease to answer reads in term {} with commit index {}, but a newer "
+                 "leader has already committed entry {}",
+                 node.raft().id(), node.raft().term(), known, oracles.committed_index()),
+      {}, {}, oracles.committed_index());
 }
 
 }  // namespace tally::sim

@@ -142,18 +142,17 @@ void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
 // A node has answered a read, and says: "My data includes log entry `index`, and is at most `age`
 // old." This function checks that claim. It also checks that the client allowed data that old.
 void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age) {
-  const std::string who = fmt::format("n{} answers a read from the state after entry {}",
-                                      reader.id.lane - readers_.front().id.lane + 1, index.value());
+  const FailureText who = mentioning("{} answers a read from the state after entry {}",
+                                     NodeId(reader.id.lane - readers_.front().id.lane + 1), index);
   if (index < reader.token.index) {
     oracles_.violate(Oracle::kReads, "a token is ignored",
-                     fmt::format("{}, but the client's token requires at least entry {}", who,
-                                 reader.token.index.value()));
+                     who + mentioning(", but the client's token requires at least entry {}",
+                                      reader.token.index));
   }
   if (age != Duration(0) && !allows_old_data(reader)) {
     oracles_.violate(
         Oracle::kReads, "a read is stale although its client did not allow this",
-        fmt::format("{} and says that it may be stale, but the client needs an up-to-date answer",
-                    who));
+        who + " and says that it may be stale, but the client needs an up-to-date answer");
   }
   // If the node says that its answer is at most 50 ms old, for example, the answer must include
   // everything that was already committed 50 ms ago.
@@ -161,10 +160,9 @@ void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age
   if (index < needed) {
     oracles_.violate(
         Oracle::kReads, "a read returns older data than it promises",
-        fmt::format("{}, but the answer must include entry {}, which was committed {}", who,
-                    needed.value(),
-                    age == Duration(0) ? "before the read began"
-                                       : "longer ago than the age that the answer states"),
+        who + mentioning(", but the answer must include entry {}, which was committed {}", needed,
+                         age == Duration(0) ? "before the read began"
+                                            : "longer ago than the age that the answer states"),
         {}, {}, needed);
   }
 }

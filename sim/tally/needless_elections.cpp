@@ -12,8 +12,6 @@
 namespace tally::sim {
 namespace {
 
-std::string name_of(const TallyHost& host) { return fmt::format("n{}", host.id().value()); }
-
 bool has_any_note(const TallyHost& host, std::initializer_list<NoteKind> kinds) {
   const auto& notes = host.node().last_notes();
   return std::any_of(notes.begin(), notes.end(), [&](const Note& note) {
@@ -125,9 +123,9 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     if (request->transfer) {
       if (handover_candidacies_.contains(candidacy)) return;
       oracles.violate(Oracle::kLeadership, "a node takes over although no leader has asked it to",
-                      fmt::format("{} begins an election in term {} and claims that a leader asked "
-                                  "it to take over, but no leader did",
-                                  name_of(host), request->term.value()));
+                      mentioning("{} begins an election in term {} and claims that a leader asked "
+                                 "it to take over, but no leader did",
+                                 host.id(), request->term));
       return;
     }
     const uint32_t votes = pre_votes_[candidacy] | uint32_t{1} << host.id().value();
@@ -142,11 +140,10 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
       if ((pre_votes_[{host.id(), Term(0)}] >> id & 1) != 0) voters.emplace_back(id);
     }
     if (!members.list().empty() && members.has_quorum(voters)) return;
-    oracles.violate(
-        Oracle::kLeadership, "an election without the pre-votes of a quorum",
-        fmt::format("{} begins an election in term {} without a quorum of pre-votes (pre-votes: "
-                    "{}, voters: {})",
-                    name_of(host), request->term.value(), voters.size(), members.voter_count()));
+    oracles.violate(Oracle::kLeadership, "an election without the pre-votes of a quorum",
+                    mentioning("{} begins an election in term {} without a quorum of pre-votes "
+                               "(pre-votes: {}, voters: {})",
+                               host.id(), request->term, voters.size(), members.voter_count()));
   }
 }
 
@@ -253,12 +250,12 @@ void NeedlessElections::check_vote(const TallyHost& host, const ObservedNode& no
   if (led ? gave_up : !followed || is_silent || may_doubt(host, node)) return;
   oracles.violate(
       Oracle::kLeadership, "a node grants a vote although its leader is still active",
-      fmt::format("{} grants n{} a {} for term {}, although {}", name_of(host),
-                  candidacy.first.value(), kind, candidacy.second.value(),
-                  led ? fmt::format("it is itself the leader of term {}", node.leading_term.value())
-                      : fmt::format("it heard from n{}, the leader of term {}, only {} ms ago",
-                                    node.leader.value(), node.leader_term.value(),
-                                    in_ms(host.clock() - node.heard_at))));
+      mentioning("{} grants {} a {} for term {}, although {}", host.id(), candidacy.first, kind,
+                 candidacy.second,
+                 led ? fmt::format("it is itself the leader of term {}", node.leading_term.value())
+                     : fmt::format("it heard from n{}, the leader of term {}, only {} ms ago",
+                                   node.leader.value(), node.leader_term.value(),
+                                   in_ms(host.clock() - node.heard_at))));
 }
 
 // Returns true if the leader is still in contact with a quorum. The followers in the bit mask
@@ -390,9 +387,9 @@ void NeedlessElections::check_step_down(const TallyHost& host, const ObservedNod
     return;
   }
   oracles.violate(Oracle::kLeadership, "a leader steps down although a quorum answers it",
-                  fmt::format("{} steps down as the leader of term {}, although a quorum has "
-                              "answered messages that it sent within the last {} ms",
-                              name_of(host), node.leading_term.value(), in_ms(timeout_)));
+                  mentioning("{} steps down as the leader of term {}, although a quorum has "
+                             "answered messages that it sent within the last {} ms",
+                             host.id(), node.leading_term, in_ms(timeout_)));
 }
 
 // Checks that the leader stops accepting writes when so many followers have reported full disks
@@ -409,9 +406,9 @@ void NeedlessElections::check_quorum_has_space(const TallyHost& host, const Obse
   const int full_count = std::popcount(node.full_before);
   oracles.violate(Oracle::kLeadership,
                   "a leader accepts writes although no quorum has room for them",
-                  fmt::format("{} accepts a write in term {}, although {} of {} nodes have told it "
-                              "that their disks are full",
-                              name_of(host), node.leading_term.value(), full_count, nodes_.size()));
+                  mentioning("{} accepts a write in term {}, although {} of {} nodes have told it "
+                             "that their disks are full",
+                             host.id(), node.leading_term, full_count, nodes_.size()));
 }
 
 // A leader cannot serve clients if it has lost contact with a quorum, or if its disk hangs. This
@@ -426,17 +423,17 @@ void NeedlessElections::check_may_stay_leader(const TallyHost& host, const Obser
   if (!hears_quorum) {
     oracles.violate(Oracle::kLeadership,
                     "a leader does not step down although no quorum answers it",
-                    fmt::format("{} remains the leader of term {}, although no quorum has answered "
-                                "the messages that it sent within the last {} ms",
-                                name_of(host), node.leading_term.value(), in_ms(patience)));
+                    mentioning("{} remains the leader of term {}, although no quorum has answered "
+                               "the messages that it sent within the last {} ms",
+                               host.id(), node.leading_term, in_ms(patience)));
   }
   // A leader must also step down if its disk hangs, so that a healthy node can take over.
   if (!must_give_up_disk(host, node)) return;
   const Duration busy = host.clock() - node.pending_writes.front().second;
   oracles.violate(Oracle::kLeadership, "a leader does not step down although its disk hangs",
-                  fmt::format("{} remains the leader of term {}, although its disk has been busy "
-                              "with one write for {} ms",
-                              name_of(host), node.leading_term.value(), in_ms(busy)));
+                  mentioning("{} remains the leader of term {}, although its disk has been busy "
+                             "with one write for {} ms",
+                             host.id(), node.leading_term, in_ms(busy)));
 }
 
 }  // namespace tally::sim

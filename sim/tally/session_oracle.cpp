@@ -74,17 +74,17 @@ void SessionOracle::after_apply(const Node& node, RaftOracles& oracles) {
   if (state.key_count() != keys_.size()) {
     oracles.violate(
         Oracle::kSessions, "a key is remembered for too long, or not long enough",
-        fmt::format(
-            "after entry {}, the number of idempotency keys on n{} is {}, but should be {}{}",
-            index_.value(), id, state.key_count(), keys_.size(), suspect_key_text(log, index_)));
+        mentioning("after entry {}, the number of idempotency keys on {} is {}, but should be {}{}",
+                   index_, NodeId(id), state.key_count(), keys_.size(),
+                   suspect_key_text(log, index_)));
   }
   if (state.session_count() == sessions_.size()) return;
   oracles.violate(
       Oracle::kSessions,
       state.session_count() < sessions_.size() ? "a session ended although it was used in time"
                                                : "a session stays open although it has expired",
-      fmt::format("after entry {}, the number of open sessions on n{} is {}, but should be {}",
-                  index_.value(), id, state.session_count(), sessions_.size()));
+      mentioning("after entry {}, the number of open sessions on {} is {}, but should be {}",
+                 index_, NodeId(id), state.session_count(), sessions_.size()));
 }
 
 bool SessionOracle::is_open(const SessionId& id, LogIndex index) const {

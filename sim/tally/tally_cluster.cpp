@@ -99,10 +99,10 @@ void TallyCluster::check_step(RaftHost& stepped) {
   }
   const FeatureLevel level = host.node().state().feature_level();
   if (level > host.node().config().raft.feature_level && host.find_in(raft.members()) != nullptr) {
-    oracles_.violate(Oracle::kMembers, "a group uses a feature level that a member does not know",
-                     fmt::format("n{} runs an old release, but has applied entry {} at level {}",
-                                 host.id().value(), host.status().applied_index.value(),
-                                 static_cast<uint64_t>(level)));
+    oracles_.violate(
+        Oracle::kMembers, "a group uses a feature level that a member does not know",
+        mentioning("{} runs an old release, but has applied entry {} at level {}", host.id(),
+                   host.status().applied_index, static_cast<uint64_t>(level)));
   }
   if (host.is_damaged()) host.clear_damage_if_recovered();
   if (host.has_lost_write()) with_lost_writes_.insert(host.id());

@@ -209,8 +209,8 @@ void TallyOracles::check_entries_recovered(const TallyHost& host, const DurableS
     }
     violate(
         Oracle::kDurability, "a restart lost a committed entry",
-        fmt::format("{} starts without entry {} of term {}, which is committed and was on its disk",
-                    name_of(host), i, before.terms[i - 1].value()),
+        mentioning("{} starts without entry {} of term {}, which is committed and was on its disk",
+                   host.id(), LogIndex(i), before.terms[i - 1]),
         {}, {}, LogIndex(i));
     break;
   }
@@ -240,10 +240,10 @@ void TallyOracles::check_repair(const TallyHost& host, ObservedNode& observed) {
                                    observed.prefix_hashes[needs - 1] ==
                                        committed_entries_[needs - 1].prefix_hash);
   if (held) return;
-  violate(Oracle::kDurability, "a node ends its repair without a committed entry",
-          fmt::format(
-              "{} ends its repair without entry {}, which was committed before the repair began",
-              name_of(host), needs));
+  violate(
+      Oracle::kDurability, "a node ends its repair without a committed entry",
+      mentioning("{} ends its repair without entry {}, which was committed before the repair began",
+                 host.id(), LogIndex(needs)));
 }
 
 // Returns the terms of the committed entries, from index 1 up to index `last`. The result is
@@ -281,9 +281,9 @@ void TallyOracles::reset_log_to_snapshot(const TallyHost& host, ObservedNode& ob
   if (count > committed_entries_.size() ||
       (count > 0 && committed_entries_[count - 1].term != base.term)) {
     violate(Oracle::kStateMachineSafety, "a log begins after an entry that was never committed",
-            fmt::format("{} has a log that begins after entry {} of term {}, but that entry was "
-                        "never committed",
-                        name_of(host), count, base.term.value()));
+            mentioning("{} has a log that begins after entry {} of term {}, but that entry was "
+                       "never committed",
+                       host.id(), LogIndex(count), base.term));
     observed.terms.resize(count);
   }
   for (uint64_t i = 0; i < count; ++i) {
@@ -452,10 +452,9 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
     leases_.on_handover(host.node());
   }
   if (sent_term > observed.on_disk.hard_state.term) {
-    violate(
-        Oracle::kDurability, "a message contains a term that is not durable",
-        fmt::format("{} sends a message with term {}, but the term on its disk is still {}",
-                    name_of(host), sent_term.value(), observed.on_disk.hard_state.term.value()));
+    violate(Oracle::kDurability, "a message contains a term that is not durable",
+            mentioning("{} sends a message with term {}, but the term on its disk is still {}",
+                       host.id(), sent_term, observed.on_disk.hard_state.term.value()));
   }
   needless_elections_.on_send(host, envelope, *this);
   reads_.on_send(host, envelope, *this);
@@ -473,8 +472,8 @@ void TallyOracles::check_sent_during_repair(const TallyHost& host, const Message
   const auto* append = std::get_if<AppendReply>(&message);
   if (append != nullptr && append->success && append->repair == 0) {
     violate(Oracle::kDurability, "a damaged node acknowledges",
-            fmt::format("{} acknowledges entries up to {} before its repair is complete",
-                        name_of(host), append->match_index.value()));
+            mentioning("{} acknowledges entries up to {} before its repair is complete", host.id(),
+                       append->match_index));
   }
 }
 
@@ -485,14 +484,14 @@ void TallyOracles::check_sent_vote(const TallyHost& host, ObservedNode& observed
   const auto [vote, added] = observed.votes.emplace(term, candidate);
   if (!added && vote->second != candidate) {
     violate(Oracle::kElectionSafety, "a node votes twice in one term",
-            fmt::format("{} votes for n{} in term {}, but has already voted for n{} in that term",
-                        name_of(host), candidate.value(), term.value(), vote->second.value()));
+            mentioning("{} votes for {} in term {}, but has already voted for {} in that term",
+                       host.id(), candidate, term, vote->second));
   }
   const HardState& durable = observed.on_disk.hard_state;
   if (durable.term < term || (durable.term == term && durable.voted_for != candidate)) {
     violate(Oracle::kDurability, "a vote is sent before it is durable",
-            fmt::format("{} votes for n{} in term {}, but its disk still has {}", name_of(host),
-                        candidate.value(), term.value(), hard_state_text(durable)));
+            mentioning("{} votes for {} in term {}, but its disk still has {}", host.id(),
+                       candidate, term, hard_state_text(durable)));
   }
 }
 
@@ -518,9 +517,9 @@ void TallyOracles::check_transfer(const TallyHost& host, NodeId to) {
   // The node that should take over is missing log entries. Report this, because the handover could
   // fail or lose writes that clients are still waiting for.
   violate(Oracle::kLeadership, "a leader hands over to a node that lacks entries",
-          fmt::format("{} asks n{} to take over, but its own last entry, {}, is not on the disk of "
-                      "n{}, where the log ends at entry {}",
-                      name_of(host), to.value(), end, to.value(), terms.size()));
+          mentioning("{} asks {} to take over, but its own last entry, {}, is not on the disk of "
+                     "{}, where the log ends at entry {}",
+                     host.id(), to, end, to, LogIndex(terms.size())));
 }
 
 // Called when the node acknowledges all entries up to `reply.match_index`. Checks that the last of
@@ -538,16 +537,17 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
     // Until the log on disk names the snapshot, recovery could not notice that the file is lost.
     if (is_covered && match <= observed.on_disk.terms.size()) return;
     if (is_covered) {
-      return violate(Oracle::kDurability, "an acknowledged snapshot is unknown to the log",
-                     fmt::format("{} acknowledges entries up to {}, but the log on its disk ends "
-                                 "at entry {}, and does not refer to its snapshot yet",
-                                 name_of(host), match, observed.on_disk.terms.size()));
+      return violate(
+          Oracle::kDurability, "an acknowledged snapshot is unknown to the log",
+          mentioning("{} acknowledges entries up to {}, but the log on its disk ends at entry {}, "
+                     "and does not refer to its snapshot yet",
+                     host.id(), LogIndex(match), LogIndex(observed.on_disk.terms.size())));
     }
     violate(
         Oracle::kDurability, "an acknowledged snapshot is not durable",
-        fmt::format(
+        mentioning(
             "{} acknowledges entries up to {}, but its snapshot up to entry {} is not on its disk",
-            name_of(host), match, snapshot->last.index.value()));
+            host.id(), LogIndex(match), snapshot->last.index));
     return;
   }
   // Find the term of the last entry that `reply` acknowledges.
@@ -565,9 +565,9 @@ void TallyOracles::check_acknowledged(const TallyHost& host, const ObservedNode&
       match <= observed.on_disk.terms.size() && observed.on_disk.terms[match - 1] == claimed;
   if (is_durable) return;
   violate(Oracle::kDurability, "an acknowledged entry is not durable",
-          fmt::format("{} acknowledges entries up to {}, but that entry is not on its disk, where "
-                      "the log ends at entry {}",
-                      name_of(host), match, observed.on_disk.terms.size()));
+          mentioning("{} acknowledges entries up to {}, but that entry is not on its disk, where "
+                     "the log ends at entry {}",
+                     host.id(), LogIndex(match), LogIndex(observed.on_disk.terms.size())));
 }
 
 void TallyOracles::after_step(const TallyHost& host) {
@@ -599,8 +599,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   if (!could_campaign && !may_campaign(host, observed)) {
     violate(
         Oracle::kMembers, "a node that is not a voter begins an election",
-        fmt::format("{} asks for votes in term {}, but according to its own log it is not a voter",
-                    name_of(host), node.raft().term().value()));
+        mentioning("{} asks for votes in term {}, but according to its own log it is not a voter",
+                   host.id(), node.raft().term()));
   }
   if (node.raft().is_leader()) {
     check_leader(host, observed);
@@ -626,14 +626,14 @@ void TallyOracles::check_term_and_vote(const TallyHost& host, ObservedNode& obse
   const HardState& now = host.node().raft().hard_state();
   if (now.term < observed.hard_state.term) {
     violate(Oracle::kMonotone, "a term decreases",
-            fmt::format("{} goes from term {} to {}", name_of(host),
-                        observed.hard_state.term.value(), now.term.value()));
+            mentioning("{} goes from term {} to {}", host.id(), observed.hard_state.term,
+                       now.term.value()));
   }
   if (now.term == observed.hard_state.term && observed.hard_state.voted_for != kNoNode) {
     violate(Oracle::kMonotone, "a vote changed within its term",
-            fmt::format(
-                "{} changes its vote in term {} from n{} to {}", name_of(host), now.term.value(),
-                observed.hard_state.voted_for.value(),
+            mentioning(
+                "{} changes its vote in term {} from {} to {}", host.id(), now.term,
+                observed.hard_state.voted_for,
                 now.voted_for == kNoNode ? "nobody" : fmt::format("n{}", now.voted_for.value())));
   }
   observed.hard_state = now;
@@ -646,8 +646,8 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
   if (observed.leading_term == host.node().raft().term() && observed.leading_term != Term(0) &&
       first.value() <= observed.prefix_hashes.size()) {
     violate(Oracle::kLeaderAppendOnly, "a leader replaced an entry of its log",
-            fmt::format("{} replaces entry {} of its own log while it is the leader of term {}",
-                        name_of(host), first.value(), observed.leading_term.value()));
+            mentioning("{} replaces entry {} of its own log while it is the leader of term {}",
+                       host.id(), first, observed.leading_term));
   }
   if (first.value() <= observed.terms.size() && first <= log.last_index()) {
     observed.replacements.push_back(
@@ -679,9 +679,9 @@ void TallyOracles::check_log(const TallyHost& host, ObservedNode& observed, LogI
     } else if (known->prefix_hash != prefix_hash) {
       violate(Oracle::kLogMatching,
               "two logs share an index and a term, but differ up to that entry",
-              fmt::format("{} has entry {} of term {}, but this entry or an earlier one differs "
-                          "from a log in which the same index and term were seen before",
-                          name_of(host), i.value(), term.value()),
+              mentioning("{} has entry {} of term {}, but this entry or an earlier one differs "
+                         "from a log in which the same index and term were seen before",
+                         host.id(), i, term),
               {}, {}, i);
       return;
     }
@@ -702,18 +702,18 @@ void TallyOracles::on_members_entry(const TallyHost& host, ObservedNode& observe
   if (!raft.is_leader() || entry.term != raft.term()) return;
   if (before.index > raft.commit_index()) {
     violate(Oracle::kMembers, "a change begins before the last one is committed",
-            fmt::format("{} changes the members in entry {}, but the previous change, in entry {}, "
-                        "is not committed yet",
-                        name_of(host), entry.index.value(), before.index.value()));
+            mentioning("{} changes the members in entry {}, but the previous change, in entry {}, "
+                       "is not committed yet",
+                       host.id(), entry.index, before.index));
   }
   if (!before.members.is_changing()) changes_.push_back({entry.index, entry.term});
   const Members expected = before.members.is_changing() ? before.members.without_previous()
                                                         : before.members.change_to(next->list());
   if (*next == expected) return;
   violate(Oracle::kMembers, "old and new voters can decide without each other",
-          fmt::format("{} changes the members in entry {} in such a way that a quorum before the "
-                      "change might not overlap with a quorum after it",
-                      name_of(host), entry.index.value()));
+          mentioning("{} changes the members in entry {} in such a way that a quorum before the "
+                     "change might not overlap with a quorum after it",
+                     host.id(), entry.index));
 }
 
 TallyOracles::Change* TallyOracles::find_change(LogIndex index, Term term) {
@@ -844,10 +844,9 @@ void TallyOracles::check_elected(const TallyHost& host, const ObservedNode& obse
     if ((has_voted || has_abstained) && member.id != host.id()) voters.push_back(member.id);
   }
   if (raft.members().has_quorum(voters)) return;
-  violate(
-      Oracle::kElectionSafety, "a leader without the votes of a quorum",
-      fmt::format("{} becomes the leader of term {} without a quorum (votes: {}, voters: {})",
-                  name_of(host), raft.term().value(), voters.size(), raft.members().voter_count()));
+  violate(Oracle::kElectionSafety, "a leader without the votes of a quorum",
+          mentioning("{} becomes the leader of term {} without a quorum (votes: {}, voters: {})",
+                     host.id(), raft.term(), voters.size(), raft.members().voter_count()));
 }
 
 // Checks a node when it first becomes leader in a term: no other node may lead this term, and the
@@ -858,10 +857,9 @@ void TallyOracles::check_leader(const TallyHost& host, ObservedNode& observed) {
   observed.leading_term = raft.term();
   const auto [leader, added] = leaders_.emplace(raft.term(), host.id());
   if (!added && leader->second != host.id()) {
-    violate(
-        Oracle::kElectionSafety, "two leaders in one term",
-        fmt::format("{} becomes the leader of term {}, but n{} was already elected in that term",
-                    name_of(host), raft.term().value(), leader->second.value()));
+    violate(Oracle::kElectionSafety, "two leaders in one term",
+            mentioning("{} becomes the leader of term {}, but {} was already elected in that term",
+                       host.id(), raft.term(), leader->second));
     return;
   }
   check_elected(host, observed);
@@ -876,10 +874,9 @@ void TallyOracles::check_leader(const TallyHost& host, ObservedNode& observed) {
   }
   violate(
       Oracle::kLeaderCompleteness, "a leader lacks a committed entry",
-      fmt::format(
+      mentioning(
           "{} becomes the leader of term {}, but lacks entry {}, which was committed in term {}",
-          name_of(host), raft.term().value(), count,
-          committed_entries_[count - 1].committed_in.value()),
+          host.id(), raft.term(), LogIndex(count), committed_entries_[count - 1].committed_in),
       {}, {}, LogIndex(count));
 }
 
@@ -929,22 +926,22 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
   const LogIndex commit = raft.commit_index();
   if (commit < observed.commit_index) {
     violate(Oracle::kMonotone, "a commit index decreases",
-            fmt::format("{} goes from commit index {} to {}", name_of(host),
-                        observed.commit_index.value(), commit.value()));
+            mentioning("{} goes from commit index {} to {}", host.id(), observed.commit_index,
+                       commit.value()));
     return;
   }
   if (commit.value() > observed.prefix_hashes.size()) {
     violate(Oracle::kStateMachineSafety, "a commit index is beyond the end of the log",
-            fmt::format("{} commits entry {}, but its log ends at entry {}", name_of(host),
-                        commit.value(), observed.prefix_hashes.size()));
+            mentioning("{} commits entry {}, but its log ends at entry {}", host.id(), commit,
+                       LogIndex(observed.prefix_hashes.size())));
     return;
   }
   const uint64_t known = std::min<uint64_t>(commit.value(), committed_entries_.size());
   if (known > 0 && observed.prefix_hashes[known - 1] != committed_entries_[known - 1].prefix_hash) {
     violate(Oracle::kStateMachineSafety, "different entries are committed at one index",
-            fmt::format("{} commits an entry at or before index {} that differs from the entry "
-                        "that was first committed there",
-                        name_of(host), known),
+            mentioning("{} commits an entry at or before index {} that differs from the entry that "
+                       "was first committed there",
+                       host.id(), LogIndex(known)),
             {}, {}, LogIndex(known));
     return;
   }
@@ -957,9 +954,9 @@ void TallyOracles::check_commit(const TallyHost& host, ObservedNode& observed) {
     if (Change* change = find_change(LogIndex(i), term)) change->is_committed = true;
     if (!is_durable_on_quorum(observed, LogIndex(i), term)) {
       violate(Oracle::kDurability, "a committed entry is not on the disks of a quorum",
-              fmt::format("{} commits entry {} of term {}, which is on disk on only {} of {} nodes",
-                          name_of(host), i, term.value(),
-                          nodes_storing_entry(LogIndex(i), term).size(), nodes_.size()),
+              mentioning("{} commits entry {} of term {}, which is on disk on only {} of {} nodes",
+                         host.id(), LogIndex(i), term,
+                         nodes_storing_entry(LogIndex(i), term).size(), nodes_.size()),
               {}, {}, LogIndex(i));
       return;
     }
@@ -995,12 +992,11 @@ void TallyOracles::check_applied(const TallyHost& host, ObservedNode& observed) 
         state.key_count()};
   }
   if (known.state_hash == state_hash && known.history_hash == state.history_hash()) return;
-  violate(
-      Oracle::kStateMachineSafety, "the same entries lead to different states",
-      fmt::format("{}'s state after entry {} differs from n{}'s, although both have applied the "
-                  "same entries: {}",
-                  name_of(host), applied.value(), known.node.value(), difference_text(host, known)),
-      {}, {}, applied);
+  violate(Oracle::kStateMachineSafety, "the same entries lead to different states",
+          mentioning("{}'s state after entry {} differs from {}'s, although both have applied the "
+                     "same entries: {}",
+                     host.id(), applied, known.node, difference_text(host, known)),
+          {}, {}, applied);
 }
 
 // Describes, for an error message, how the node's state differs from the expected state `known`.

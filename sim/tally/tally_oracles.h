@@ -236,7 +236,7 @@ class TallyOracles final : public RaftOracles {
   };
 
   uint64_t unreplaced_count(const ObservedNode& observed) const;
-  std::string crash_copy_error(const ObservedNode& observed, const Recovered& found) const;
+  FailureText crash_copy_error(const ObservedNode& observed, const Recovered& found) const;
   void report_false_damage(const TallyHost& host, const std::string& message);
   void check_vote_really_lost(const TallyHost& host);
   void forget_candidacy(const TallyHost& host, ObservedNode& observed);
