@@ -566,8 +566,13 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
 std::string short_story_text(const RunSpec& spec, const RunResult& result, const Story& story) {
   constexpr size_t kShortCountMax = 20;
   const Outline outline = outline_of(spec.subject, result, story, kShortCountMax);
+  // If threads were delayed, but no delay is named, their stacks are all that is known.
+  const bool is_open = result.sides.empty() && result.work.longest_delay_us > 0 &&
+                       result.violates(Oracle::kTest) && result.scene;
+  const std::string frames =
+      is_open ? stacks_text(result.scene->stacks) : crash_frames_text(result);
   return node_names_text(story) + noise_lines_text(spec) +
-         story_lines_text(result, story, outline.lines, /*wraps=*/true) + crash_frames_text(result);
+         story_lines_text(result, story, outline.lines, /*wraps=*/true) + frames;
 }
 
 }  // namespace tally::sim

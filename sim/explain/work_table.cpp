@@ -25,6 +25,7 @@ void add_work(const Work& work, Work& sum) {
     for (const auto& [kind, count] : row.faults) total.faults[kind] += count;
   }
   for (const auto& [place, count] : work.places) sum.places[place] += count;
+  sum.longest_delay_us = std::max(sum.longest_delay_us, work.longest_delay_us);
 }
 
 std::vector<std::string> neglected_requests(const Work& work) {
@@ -154,6 +155,7 @@ Json work_json(const Work& work) {
   Json steps = Json::object();
   for (const auto& [name, row] : work.steps)
     steps.add(name, Json::object({{"taken", row.count}, {"faults", Json::object_of(row.faults)}}));
+  if (work.longest_delay_us > 0) all.add("longest_delay_us", work.longest_delay_us);
   return all.add("steps", steps).add("places", Json::object_of(work.places));
 }
 

@@ -1,5 +1,6 @@
 // Draws three strips below a node that is a real program: the lines that it prints, the bytes that
-// it sends to other nodes, and the bytes that a power loss could take.
+// it sends to other nodes, and the bytes that a power loss could take. The threads of a race
+// get rows of their own.
 "use strict";
 
 const TRAFFIC_BAR = 4; // in pixels
@@ -87,6 +88,22 @@ function drawPrograms() {
   }
 }
 
+// A bar is a delay, and a mark is where the other thread gets meanwhile.
+function drawThreads() {
+  for (const [at, length, name, where] of run.threads) {
+    const top = threadTops.get(name);
+    const x = xOf(at);
+    const end = Math.max(xOf(at + length), x + 3);
+    box(left, top + ROW - 3, width, 1, colour("line"), null, 0);
+    box(x, top + 2, end - x, ROW - 7, colour(length ? "fault" : "bad"), null, 0);
+    const text = `${length ? "waits in" : "gets to"} ${where}`;
+    const size = pen.measureText(text).width;
+    const beside = end + 6 + size < width ? end + 6 : Math.max(x - 6 - size, left + 4);
+    pen.fillStyle = colour("soft");
+    pen.fillText(text, beside, top + ROW / 2 - 1);
+  }
+}
+
 // Draws a mark for each line, and its text where there is room.
 function drawPrinted(lines, { top, size }) {
   pen.save();
@@ -149,9 +166,14 @@ function programLegend(key) {
 
 chartKind = {
   squeezedHeight: CHART_MIN,
-  draw: drawPrograms,
+  draw() {
+    drawPrograms();
+    drawThreads();
+  },
   label(node, write) {
     for (const [name, { top, size }] of Object.entries(stripsOf(node))) write(name, top + size / 2);
+    if (node > 0) return;
+    for (const [name, top] of threadTops) write(name.split(" (")[0], top + ROW / 2 - 1);
   },
   legend: programLegend,
   thingAt: programThingAt,

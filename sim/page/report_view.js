@@ -247,6 +247,8 @@ const BAND = 20; // the height of the bar that shows the role of a node
 const ROW = 22; // the height of a client's row
 const left = 76; // where the picture begins; the names are on the left of it
 const CHART_MIN = 34;
+// Each thread that the story names has a row below all others.
+const threadTops = new Map(run.threads.map(([, , name]) => [name, 0]));
 // What is shown below each node: its log, unless report_programs.js replaces this.
 let chartKind = {
   squeezedHeight: 12, // if the rows would not fit into the window otherwise
@@ -315,6 +317,10 @@ function placeRows() {
     const top = y;
     if (operationsOf[client].length || !silent.has(client)) y += ROW;
     endpointRows.push({ top, bottom: y - 4 });
+  }
+  for (const name of threadTops.keys()) {
+    threadTops.set(name, y);
+    y += ROW;
   }
   return y + 6;
 }

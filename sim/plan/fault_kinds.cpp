@@ -226,7 +226,7 @@ constexpr FaultTraits kTraits[] = {
     {.kind = DELAY_THREADS,
      .group = kPrograms,
      .scope = kHost,
-     .fields = "by_ms place file ordinal"},
+     .fields = "by_ms by_us place file ordinal"},
     {.kind = BUSY, .group = kPrograms, .scope = kHost, .fields = "by_us place count call ordinal"},
     {.kind = SLOW_LOOPBACK, .group = kPrograms, .scope = kHost, .fields = "by_us place"},
 };

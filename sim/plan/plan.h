@@ -87,6 +87,10 @@ std::string fault_text(const Fault& fault);
 std::string fault_action_text(const Fault& fault);
 // Such as "5.12 ms".
 std::string delay_text(int64_t length_us);
+// The length of DELAY_THREADS, BUSY or SLOW_LOOPBACK.
+inline int64_t delay_us_of(const Fault& fault) {
+  return fault.has_by_us() ? fault.by_us() : 1000 * fault.by_ms();
+}
 // Describes the targets or the peers of a fault, such as "the leader, 2 random followers".
 std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets);
 

@@ -262,8 +262,8 @@ PlanError amount_error(const Subject& subject, const Fault& fault) {
   // Only real programs have a wall clock, which can also go back.
   const bool goes_back = kind == CLOCK_JUMP && subject.has_wall_clock && fault.by_ms() < 0 &&
                          fault.by_ms() >= -kPlanMsMax;
-  const bool needs_by =
-      (kind == CLOCK_JUMP && !goes_back) || kind == SLOW_LINK || kind == DELAY_THREADS;
+  const bool needs_by = (kind == CLOCK_JUMP && !goes_back) || kind == SLOW_LINK ||
+                        (kind == DELAY_THREADS && !fault.has_by_us());
   if (error.empty() && needs_by) error = time_error("by_ms", fault.by_ms(), 1);
   if (!error.empty()) return error;
   if (kind == SLOW_DISK && (fault.factor() < 1 || fault.factor() > 1'000'000)) {

@@ -315,8 +315,8 @@ std::string action_text(const Fault& fault) {
     case DELAY_THREADS:
       if (!fault.has_file())
         return fmt::format("delay threads of {} by up to {} ms{}", target, fault.by_ms(), duration);
-      return fmt::format("delay a thread of {} by {} ms at {}+{:#x}{}", target, fault.by_ms(),
-                         printable(fault.file()), fault.place(),
+      return fmt::format("delay a thread of {} by {} at {}+{:#x}{}", target,
+                         delay_text(delay_us_of(fault)), printable(fault.file()), fault.place(),
                          fault.ordinal() > 1 ? fmt::format(", in pass {}", fault.ordinal()) : "");
     case BUSY: return busy_text(fault, target) + duration;
     case SLOW_LOOPBACK:

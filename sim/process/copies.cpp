@@ -174,7 +174,7 @@ int fork_with_machines(std::string& problem) {
     // Each child would otherwise read and hash these files anew.
     for (const os::Kernel* kernel : os::all_kernels()) {
       kernel->files.inputs();
-      if (!is_first_fork) kernel->delays.read_ahead();  // a lone copy may need none
+      if (!is_first_fork) kernel->holds.read_ahead();  // a lone copy may need none
     }
     spaces = os::find_spaces();
     os::check_room_for_copy(spaces);

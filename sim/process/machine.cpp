@@ -185,7 +185,7 @@ std::string Machine::start(const ProgramStart& start) {
   kernel_->program.exit.reset();
   kernel_->program.stop_signal = 0;
   kernel_->refusals.forget_recent();
-  kernel_->delays.forget_holds();
+  kernel_->holds.forget_holds();
   try {
     if (kernel_->breakdown.text.empty()) os::start_program(*kernel_, 0, start);
   } catch (const os::Errno& error) {
@@ -241,7 +241,7 @@ Time Machine::run(Time now, int64_t plan_ms) {
   const int64_t now_ns = now.time_since_epoch().count() + kernel_->origin_ns();
   kernel_->clock->monotonic_ns = std::max(kernel_->now_ns(), now_ns);
   try {
-    kernel_->delays.set_time(plan_ms);
+    kernel_->holds.set_time(plan_ms);
     kernel_->files.enter_shared();
     const int64_t next_ns = kernel_->scheduler.run(now_ns + os::kSliceNs);
     // No run lasts a year, and the world's arithmetic has limits.
@@ -300,18 +300,29 @@ void Machine::flush_lines() {
 void Machine::stall_thread(uint64_t choice) { kernel_->scheduler.stall_thread(choice); }
 void Machine::release_threads() { kernel_->scheduler.release_threads(); }
 
-void Machine::begin_busy(const BusyOrder& order) { kernel_->busy.begin(order); }
-void Machine::end_busy(int64_t id) { kernel_->busy.end(id); }
-
 void Machine::slow_loopback(Duration length_max, uint64_t choice) {
   kernel_->sockets->loopback.slow_down(length_max.count(), choice);
 }
 uint64_t Machine::loopback_count() const { return kernel_->sockets->loopback.count(); }
 
-bool Machine::begin_delays(const DelayOrder& order) { return kernel_->delays.begin(order); }
-bool Machine::end_delays(int64_t id) { return kernel_->delays.end(id); }
-const std::map<CodePlace, uint64_t>& Machine::delay_counts() const {
-  return kernel_->delays.delay_counts();
+void Machine::hold(const Hold& order) { kernel_->holds.begin(order); }
+bool Machine::begin_search(const HoldSearch& search) { return kernel_->holds.begin(search); }
+bool Machine::end_holds(int64_t id) { return kernel_->holds.end(id); }
+const std::map<CodePlace, uint64_t>& Machine::hold_counts() const {
+  return kernel_->holds.counts();
+}
+const Passes& Machine::passes() const { return kernel_->holds.passes(); }
+
+void Machine::mix_threads(Time from, uint64_t seed) {
+  kernel_->scheduler.mix_threads(from.time_since_epoch().count() + kernel_->origin_ns(), seed);
+}
+void Machine::hold_next_turn(Time at, Duration length) {
+  kernel_->holds.hold_next_turn(at.time_since_epoch().count() + kernel_->origin_ns(),
+                                length.count());
+}
+const std::vector<uint64_t>& Machine::spins() const { return kernel_->options.spins; }
+void Machine::look_after_turn(std::function<void()> look) {
+  kernel_->scheduler.look_after_turn(std::move(look));
 }
 
 Stack Machine::stack_of(int tid, bool asks_runtime) const {
@@ -330,6 +341,12 @@ std::vector<Stack> Machine::stacks() const {
     for (Stack& one : os::runtime_stacks(*kernel_, *kernel_->find_thread(tid), /*wants_all=*/true))
       all.push_back(std::move(one));
   }
+  std::ranges::move(thread_stacks(), std::back_inserter(all));
+  return all;
+}
+
+std::vector<Stack> Machine::thread_stacks() const {
+  std::vector<Stack> all;
   for (const auto& thread : kernel_->threads()) {
     if (thread->task) all.push_back(os::stack_of(*kernel_, *thread));
   }

@@ -116,14 +116,22 @@ class Machine {
   // `choice` is any random number. If run() has ended at a step, it is the thread of that step.
   void stall_thread(uint64_t choice);
   void release_threads();
-  // Only one order at a time can be without a file, or this returns false.
-  bool begin_delays(const DelayOrder& order);
-  // Returns true if a thread can go on now.
-  bool end_delays(int64_t id);
-  // For each place at which a thread has been seen.
-  const std::map<CodePlace, uint64_t>& delay_counts() const;
-  void begin_busy(const BusyOrder& order);
-  void end_busy(int64_t id);
+  void hold(const Hold& order);
+  // Only one search at a time can be at sites, or this returns false.
+  bool begin_search(const HoldSearch& search);
+  // Ends the holds and searches with this id. Returns true if a thread can go on now.
+  bool end_holds(int64_t id);
+  // For each site at which a search has seen a thread, or a thread was held.
+  const std::map<CodePlace, uint64_t>& hold_counts() const;
+  // Needs MachineOptions::lists_passes, which changes no run.
+  const Passes& passes() const;
+  // For experiments on a plain order. From `from` on, `seed` chooses the next thread at each call.
+  void mix_threads(Time from, uint64_t seed);
+  // Holds the first thread that would run from `at` on.
+  void hold_next_turn(Time at, Duration length);
+  // MachineOptions::spins, and after a breakdown those that would have prevented it, if there is
+  // room. Real time tells that a thread spins, so the machine cannot simply go on.
+  const std::vector<uint64_t>& spins() const;
   // What the machine sends to itself over TCP or UDP now arrives up to so late, but in order.
   // `choice` is any number that picks the delays. The length 0 ends this.
   void slow_loopback(Duration length_max, uint64_t choice);
@@ -162,6 +170,10 @@ class Machine {
   Stack stack_of(int tid, bool asks_runtime = false) const;
   // Of all threads, goroutines and commands. After a breakdown, that of the thread that was stuck.
   std::vector<Stack> stacks() const;
+  // The same without asking a runtime.
+  std::vector<Stack> thread_stacks() const;
+  // For a callback: `look` is called before the next turn, where it may call stacks().
+  void look_after_turn(std::function<void()> look);
   // One thread of each process.
   std::vector<int> process_threads() const;
   CoreFile write_core(int tid, int signal, const std::string& folder) const;

@@ -29,15 +29,15 @@ std::string output_after(Kernel& kernel, const std::function<void()>& send_signa
   options.on_step = nullptr;
   options.on_text = nullptr;
   options.on_death = nullptr;
-  options.on_busy = nullptr;
-  options.on_delay = [](const auto&...) {};
+  options.on_hold = [](const auto&...) {};
+  options.on_last_turn = nullptr;
+  kernel.holds.end_at_calls();
   options.on_line = [&](int, std::string_view line, const OutputWrites&) {
     dprintf(output.get(), "%.*s\n", static_cast<int>(line.size()), line.data());
   };
   send_signal();
   try {
-    for (const int64_t end_ns =
-             std::max(kernel.now_ns(), kernel.delays.held_until_ns()) + kSecondNs;
+    for (const int64_t end_ns = std::max(kernel.now_ns(), kernel.holds.held_until_ns()) + kSecondNs;
          kernel.now_ns() < end_ns;) {
       const int64_t next_ns = kernel.scheduler.run(end_ns);
       kernel.clock->monotonic_ns = std::clamp(next_ns, kernel.now_ns() + 1000, kForeverNs);

@@ -277,11 +277,18 @@ void ProcessCluster::count_work() {
     for (const auto& [name, attempts] : node->action_counts())
       run_.result.work.actions[name].add(attempts);
   }
+  const auto add_site = [&](const CodePlace& site, uint64_t count) {
+    run_.result.work.places[fmt::format("{}+{:#x}", printable(site.file), site.address)] += count;
+  };
   for (const auto& node : nodes_.all) {
-    for (const auto& [place, count] : node->program().machine().delay_counts())
-      run_.result.work.places[fmt::format("{}+{:#x}", printable(place.file), place.address)] +=
-          count;
+    for (const auto& [site, count] : node->program().machine().hold_counts()) add_site(site, count);
   }
+  if (const TestRun* calm = run_.spec.subject.calm_test.get()) {
+    for (const Passes::Point& point : calm->passes.points) {
+      if (!point.where.is_call()) add_site(point.where.site, 0);
+    }
+  }
+  run_.result.work.longest_delay_us = static_cast<uint64_t>(nodes_.records.delays.longest_us);
 }
 
 void ProcessCluster::add_remarks() {
@@ -340,17 +347,25 @@ void ProcessCluster::finish(Digest& /*digest*/) {
     result.properties.push_back(property);
   result.remarks = findings_.remarks();
   for (const Program* program : programs_.all) program->recorder().add_to(result);
-  if (nodes_.test != nullptr) result.test = nodes_.test->result();
+  if (nodes_.test != nullptr) {
+    const Machine& machine = nodes_.test->program().machine();
+    result.test = nodes_.test->result();
+    result.test->passes = machine.passes();
+    result.test->spins = machine.spins();
+  }
   result.inputs[run_.spec.subject.source.command ? "the command, its variables or its directory"
                                                  : "the cluster file"] = programs_.setup.hash;
   for (const auto& [path, image] : programs_.setup.images) {
     if (!image->is_folder()) result.inputs["the image " + image->digest] = 0;
   }
   for (const Program* program : programs_.all) result.inputs.merge(program->machine().inputs());
-  if (const DelayRecord& delays = nodes_.records.delays; run_.spec.record) {
-    result.record.mutable_delay()->Add(delays.singles.begin(), delays.singles.end());
-    result.record.mutable_delay()->Add(delays.of_busy.begin(), delays.of_busy.end());
+  if (run_.spec.record) {
+    for (const DelayRecord::Made& made : nodes_.records.delays.last) {
+      *result.record.add_delay() = made.single;
+      result.record.add_delay_at_ns(made.at.time_since_epoch().count());
+    }
   }
+  result.sides = nodes_.records.delays.sides;
   result.cores = programs_.cores;
   result.scene = find_scene();
 }

@@ -96,10 +96,16 @@ std::optional<Scene> ProcessCluster::find_scene() const {
   const bool also_hangs = violation->scene && is_test_over() && nodes_.test->has_node();
   if (also_hangs && scene.stacks.empty()) scene.stacks = scene_of_hanging_test().stacks;
   const std::vector<Stack>& delayed = nodes_.records.delays.stacks;
+  // Without a known cause, any thread may matter.
+  if (delayed.empty() && violation->oracle == Oracle::kTest && scene.stacks.size() <= 1) {
+    for (Stack& stack : nodes_.test->stacks_at(scene.at)) {
+      if (scene.stacks.empty() || stack.thread != scene.stacks[0].thread)
+        scene.stacks.push_back(std::move(stack));
+    }
+  }
   // Stories take the first stack for that of the crash.
-  if (delayed.size() <= kShownDelaysMax)
-    scene.stacks.insert(scene.crashed_pid != 0 ? scene.stacks.end() : scene.stacks.begin(),
-                        delayed.begin(), delayed.end());
+  scene.stacks.insert(scene.crashed_pid != 0 ? scene.stacks.end() : scene.stacks.begin(),
+                      delayed.begin(), delayed.end());
   return scene;
 }
 

@@ -33,6 +33,7 @@
 //                      follows the cause.
 //   traffic            [at, from, to, bytes]: what real programs have sent to other nodes
 //   printed            [position, 1 if it is an error]: the rows of `lines` that programs print
+//   threads            [at, how long it is delayed or 0, thread, where]: see RaceSide
 //   outline            the most important lines, in the same format as `lines`: see outline_of()
 //
 // All times are in microseconds. Nodes are numbered from 0, and the clients have the numbers after
@@ -320,6 +321,9 @@ class Report {
     }
     append_rows("traffic", traffic, [this](const auto& row) {
       append(us_of(row.second.at), row.first, row.second.to, row.second.bytes);
+    });
+    append_rows("threads", result_.sides, [this](const RaceSide& side) {
+      append(us_of(side.at), side.length / us(1), printable(side.thread), printable(side.where));
     });
     std::vector<size_t> printed;
     for (size_t i = 0; i < lines.size(); ++i) {

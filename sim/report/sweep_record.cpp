@@ -71,8 +71,10 @@ void add_work_in(const dom::element& summary, Work& work) {
         attempts.*kAttemptFields[i] += number_in(row, table.columns[i]);
     }
   }
-  if (dom::element all; summary["work"].get(all) == simdjson::SUCCESS)
+  if (dom::element all; summary["work"].get(all) == simdjson::SUCCESS) {
     add_counts(all, "places", work.places);
+    work.longest_delay_us = std::max(work.longest_delay_us, number_in(all, "longest_delay_us"));
+  }
   dom::object steps;
   if (summary["work"]["steps"].get(steps) != simdjson::SUCCESS) return;
   for (const auto& [name, row] : steps) {

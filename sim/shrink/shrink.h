@@ -27,6 +27,7 @@
 #include <vector>
 
 #include "sim/replay/scenario.h"
+#include "sim/shrink/cause.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {
@@ -71,6 +72,7 @@ struct ShrinkResult {
   std::string warning;
   std::vector<RemovalTrial> without;  // one for each remaining fault and noise event
   uint64_t run_count = 0;             // the number of runs that shrinking took
+  std::optional<Cause> cause;         // only if the failure depends on the timing of real programs
   // Set by the caller if the failure is that this expectation does not hold.
   std::optional<Expect> expectation;
 };

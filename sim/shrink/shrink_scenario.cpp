@@ -198,6 +198,7 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   const bool names_test = violation.oracle == Oracle::kTest;
   if (!story.starts_with("CHECK(") && !names_test)
     std::replace(story.begin(), story.end(), '_', ' ');
+  if (result.cause) story += ". " + capitalized(cause_sentence(*result.cause, names_test));
   scenario.set_story((names_test ? story : capitalized(story)) + ".");
   // List only the parameters that differ from their defaults.
   clear_default_fields(spec.subject.planner->calm(), *scenario.mutable_params());

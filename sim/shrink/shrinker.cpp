@@ -32,6 +32,7 @@ ShrinkResult Shrinker::run(const std::string& expected, const std::function<void
   if (finish) result.warning = finish();
   result.after = best_result_;
   result.spec = best_;
+  result.cause = cause;
   result.run_count = run_count_;
   return result;
 }
@@ -125,6 +126,25 @@ const RunResult* Shrinker::look_up(const std::optional<Candidate>& candidate) {
   const auto known = tried_.find(candidate->key);
   is_out_of_time_ |= known == tried_.end();
   return known == tried_.end() ? nullptr : &known->second;
+}
+
+std::optional<RunResult> Shrinker::try_out(const RunSpec& spec) {
+  if (is_out_of_time_ |= hooks_.out_of_time()) return std::nullopt;
+  RunResult result = std::move(simulate({spec}).front());
+  if (is_out_of_time_ |= hooks_.out_of_time()) return std::nullopt;
+  return result;
+}
+
+std::optional<int> Shrinker::count_failing_alike(std::span<const RunSpec> specs) {
+  int count = 0;
+  while (!specs.empty() && !(is_out_of_time_ |= hooks_.out_of_time())) {
+    const std::span<const RunSpec> some = specs.first(std::min(specs.size(), hooks_.job_count));
+    for (const RunResult& result : simulate({some.begin(), some.end()}))
+      count += fails_alike(result) ? 1 : 0;
+    specs = specs.subspan(some.size());
+  }
+  if (is_out_of_time_ |= hooks_.out_of_time()) return std::nullopt;
+  return count;
 }
 
 bool Shrinker::fails_alike(const RunResult& result) const {

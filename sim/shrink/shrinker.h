@@ -46,6 +46,12 @@ class Shrinker {
   // next ones. Unless the time runs out, the result does not depend on their number.
   std::optional<size_t> accept_first(std::span<const Change> changes);
 
+  // These two simulate runs as they are, with what no scenario can say, and keep nothing. They
+  // return nullopt if the time is up.
+  std::optional<RunResult> try_out(const RunSpec& spec);
+  std::optional<int> count_failing_alike(std::span<const RunSpec> specs);
+
+  std::optional<Cause> cause;               // for ShrinkResult
   std::string_view step = "the first run";  // for ShrinkHooks::progress
   // Changes how each candidate is simulated, but not the candidate.
   Change prepare = [](RunSpec&) {};

@@ -218,6 +218,12 @@ class Host : public tally::Clock, private SimDiskHost {
   void set_deadline(Time deadline) override;
 
  protected:
+  // Returns what this host's clock shows at the virtual time `at`.
+  Time to_local_time(VirtualTime at) const;
+  // Converts a time on this host's clock to the simulator's time. Rounds up, so that a timer never
+  // fires early.
+  VirtualTime to_virtual_time(Time local_time) const;
+
   // Creates the node, and lets it recover from the disk. If the node refuses to start, this
   // function stores the reason in `refusal_`.
   virtual void create_node() = 0;
@@ -272,11 +278,6 @@ class Host : public tally::Clock, private SimDiskHost {
   void disk_synced(std::string_view /*file*/, uint64_t /*offset*/,
                    std::string_view /*bytes*/) override {}
 
-  // Returns what this host's clock shows at the virtual time `at`.
-  Time to_local_time(VirtualTime at) const;
-  // Converts a time on this host's clock to the simulator's time. Rounds up, so that a timer never
-  // fires early.
-  VirtualTime to_virtual_time(Time local_time) const;
   void rearm_timer();
   void cut_power_of_sockets();
   bool wake_node();

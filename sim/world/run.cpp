@@ -40,6 +40,15 @@ std::string fingerprint(const RunResult& result) {
   return result.violation ? fingerprint(*result.violation) : to_string(result.verdict);
 }
 
+bool learn_spins(const RunResult& result, RunSpec& spec) {
+  if (!result.is_unsupported() || !result.test) return false;
+  const std::shared_ptr<const TestRun>& calm = spec.subject.calm_test;
+  if (result.test->spins.size() <= std::max(spec.spins.size(), calm ? calm->spins.size() : 0))
+    return false;
+  spec.spins = result.test->spins;
+  return true;
+}
+
 bool ends_as(const RunResult& result, std::string_view expected) {
   const auto is_expected = [&](const std::string& alias) {
     return is_expected_failure(expected,

@@ -23,6 +23,7 @@
 #include "sim/world/oracles.h"
 #include "sim/world/program_record.h"
 #include "sim/world/scene.h"
+#include "sim/world/steps/passes.h"
 #include "sim/world/steps/work.h"
 
 namespace tally::sim {
@@ -54,10 +55,18 @@ struct RunSpec {
     VirtualTime from;
     // The seed that replaces the run's original seed from the time `from` on. It changes the
     // delays, message losses and election timeouts, but not the planned faults or the clients'
-    // requests.
+    // requests. A test without servers gets a random order of threads, and keeps all else.
     uint64_t seed = 0;
   };
   std::optional<Redraw> redraw;
+  // For an experiment on such a test: holds the first thread that would run from `at` on.
+  struct SecondHold {
+    VirtualTime at;
+    Duration length;
+  };
+  std::optional<SecondHold> second_hold;
+  // See TestRun::spins. A run that finds a new one begins again with it.
+  std::vector<uint64_t> spins;
 
   // The remaining fields only affect what is reported about the run, and not what happens in it.
 
@@ -105,6 +114,10 @@ struct TestRun {
   std::set<std::string> failed;  // fingerprints, also those that a lack may explain
   std::set<std::string> lacks;
   uint64_t skipped_count = 0;
+  // Only of a test without servers, in a recorded run that delays no thread.
+  Passes passes;
+  // The addresses of atomic instructions at which its threads must yield, or would spin for ever.
+  std::vector<uint64_t> spins;
 };
 
 // The verdict on a run, and what was recorded about it. sim/cli/runner/packing.cpp lists the fields
@@ -176,7 +189,8 @@ struct RunResult {
   std::vector<ProgramRecord> programs;
   std::vector<RequestRecord> requests;
   Work work;
-  std::optional<Scene> scene;  // if the programs have failed; a child sends only its time
+  std::optional<Scene> scene;   // if the programs have failed; a child sends only its time
+  std::vector<RaceSide> sides;  // if the run takes stacks, and its plan has few single delays
   std::vector<CoreFile> cores;
   // The assertions of these programs.
   std::vector<Property> properties;
@@ -224,6 +238,8 @@ std::string to_string(RunResult::Verdict verdict);
 std::optional<RunResult::Verdict> verdict_named(std::string_view name);
 // Returns the fingerprint of the violation, or else the name of the verdict.
 std::string fingerprint(const RunResult& result);
+// If `result` is spoilt by a spin that `spec` does not know, adds that, and returns true.
+bool learn_spins(const RunResult& result, RunSpec& spec);
 // Returns true if the run has ended as this fingerprint says, which any release may have made.
 bool ends_as(const RunResult& result, std::string_view expected);
 

@@ -39,6 +39,16 @@ struct Scene {
   std::vector<Stack> stacks = {};
 };
 
+// A thread that a single delay holds, or the one that runs last before that delay ends.
+struct RaceSide {
+  bool is_held = false;
+  std::string thread = {};  // as in Stack
+  std::string where = {};   // such as "add (server.c:25)"
+  std::string call = {};    // after which it is held, unless that is at a site
+  VirtualTime at{};
+  Duration length{0};  // of the delay
+};
+
 struct CoreFile {
   std::string title;
   std::vector<std::string> command = {};  // that opens it

@@ -14,8 +14,7 @@ bool is_same(const google::protobuf::MessageLite& a, const google::protobuf::Mes
 bool has_same_boot(const RunSpec& a, const RunSpec& b) {
   for (const RunSpec* spec : {&a, &b}) {
     const auto is_early = [](const Fault& fault) { return fault.trigger().first_start(); };
-    if (!has_stages(spec->params) || spec->redraw || std::ranges::any_of(spec->plan, is_early))
-      return false;
+    if (!has_stages(spec->params) || std::ranges::any_of(spec->plan, is_early)) return false;
   }
   const auto boot_params = [](Params params) {
     take_test_params({}, params);
@@ -61,7 +60,7 @@ void take_test_params(const Params& from, Params& to) {
 
 std::optional<uint64_t> last_common_stage(const RunSpec& a, const RunSpec& b) {
   if (!has_same_boot(a, b)) return std::nullopt;
-  if (a.seed != b.seed || a.operations.empty() != b.operations.empty() ||
+  if (a.seed != b.seed || a.redraw || b.redraw || a.operations.empty() != b.operations.empty() ||
       !is_same(params_of_every_stage(a), params_of_every_stage(b))) {
     return 0;
   }

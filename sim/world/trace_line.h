@@ -57,7 +57,8 @@ struct TraceLine {
     kConnectionEnd,  // a client loses a connection
     kFileLoss,       // see ProgramRecord::Loss
     kFaultEnd,       // the fault that `words` describes is over
-    kDelay,          // a thread is delayed
+    kDelay,          // about a single delay of a thread, which the plan names
+    kDrawnDelay,     // one of the delays that a fault draws; most are harmless
     kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
   };

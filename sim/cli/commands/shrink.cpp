@@ -94,6 +94,7 @@ void print_text(const ShrinkResult& result, const Size& before, const Size& afte
     fmt::print("{}",
                sim::wrapped_lines(fmt::format("  without {}: {}", without.what, without.outcome)));
   }
+  if (result.cause) fmt::print("\n{}", cause_text(result));
   const std::string file = shell_word(options.out);
   fmt::print("\n{}{}{}{}", labelled("note", result.warning),
              labelled_command("replay", program_name() + " run --scenario " + file),
@@ -155,6 +156,14 @@ std::string keep_failed_expectation(const sim::Scenario& scenario, const RunSpec
 }
 
 }  // namespace
+
+std::string cause_text(const ShrinkResult& result) {
+  if (!result.cause) return {};
+  const sim::Cause& cause = *result.cause;
+  const std::string sentence = cause_sentence(cause, result.after.violates(sim::Oracle::kTest));
+  if (!cause.is_found()) return labelled("note", sentence);
+  return headline(label_of(cause), kExitViolation, sentence) + sides_text(cause);
+}
 
 int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
   LoadedRun loaded;
@@ -247,6 +256,7 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
   if (!write_text_file(options.out, shrunken_scenario_text(result, name, origin))) {
     return kExitEnvironment;
   }
+  if (options.on_result) options.on_result(result);
   const uint64_t cpu = used_cpu_ns();
   const Size before = size_before(spec, result.before);
   (options.json ? print_json : print_text)(result, before, size_after(result), options, cpu);

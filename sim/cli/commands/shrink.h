@@ -3,10 +3,12 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
 #include "sim/cli/runner/run.h"
+#include "sim/shrink/shrink.h"
 
 namespace tally::tools {
 
@@ -19,7 +21,11 @@ struct ShrinkOptions {
   unsigned jobs = 1;  // only real programs use more than one
   bool json = false;
   std::string sought_clause;  // see RunSpec; if it is empty, the run decides
+  std::function<void(const sim::ShrinkResult&)> on_result = nullptr;  // after the file is written
 };
+
+// Whole lines, or "" if the result has no cause and needs none.
+std::string cause_text(const sim::ShrinkResult& result);
 
 // Executes `tallysim shrink`, and returns its exit code:
 // - 0: The scenario file was written.

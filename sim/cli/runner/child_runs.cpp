@@ -65,7 +65,10 @@ void begin_runs_for(const Channel& parent, const sim::Subject& subject) {
 RunResult run_here(const sim::Scenario& scenario, const sim::RunSpec& spec) {
   blame_failed_checks_on(scenario, spec, nullptr);
   auto world = std::make_unique<sim::World>(spec);
-  return finish_run(scenario, world);
+  RunResult result = finish_run(scenario, world);
+  if (!result.is_unsupported()) return result;
+  sim::RunSpec again = spec;
+  return learn_spins(result, again) ? run_here(scenario, again) : result;
 }
 
 std::optional<RunResult> run_to_stage(const sim::Scenario& scenario,

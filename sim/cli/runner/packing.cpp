@@ -14,7 +14,8 @@ namespace {
 void list_fields(auto& each, RunOrder& order) {
   sim::RunSpec& spec = order.spec;
   each(order.stage, spec.seed, spec.params, spec.plan, spec.healed, spec.noise, spec.operations,
-       spec.redraw, spec.record, spec.waits_for_recovery, spec.sought_clause, spec.strategies);
+       spec.redraw, spec.second_hold, spec.spins, spec.record, spec.takes_stacks,
+       spec.waits_for_recovery, spec.sought_clause, spec.strategies);
 }
 void list_fields(auto& each, sim::RunResult& run) {
   each(run.verdict, run.reason, run.violation, run.seed, run.digest, run.checkpoints, run.marks,
@@ -23,12 +24,20 @@ void list_fields(auto& each, sim::RunResult& run) {
        run.activity, run.work.requests, run.work.actions, run.work.commands, run.work.faults,
        run.work.checks, run.work.steps, run.work.places, run.scene, run.properties,
        run.frames_corrupted, run.member_changes, run.disk_losses, run.first_fault_event, run.record,
-       run.cpu_ns, run.sharing_problem, run.also, run.test, run.longest_without_service);
+       run.cpu_ns, run.sharing_problem, run.also, run.test, run.longest_without_service,
+       run.work.longest_delay_us, run.sides);
 }
 
 void list_fields(auto& each, sim::TestRun& test) {
   each(test.length, test.call_count, test.uses_loopback, test.is_cut_short, test.failed, test.lacks,
-       test.skipped_count);
+       test.skipped_count, test.passes.points, test.passes.all, test.spins);
+}
+void list_fields(auto& each, sim::Passes::Point& point) {
+  sim::HoldPoint& where = point.where;
+  each(where.site.file, where.site.address, where.call, where.tid, point.is_likely);
+}
+void list_fields(auto& each, sim::RaceSide& side) {
+  each(side.is_held, side.thread, side.where, side.call, side.at, side.length);
 }
 void list_fields(auto& each, sim::Scene& scene) { each(scene.at); }
 void list_fields(auto& each, sim::StepRow& row) { each(row.count, row.faults); }

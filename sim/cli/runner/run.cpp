@@ -73,6 +73,11 @@ int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   // A run that prints throws if it cannot, and the caller handles that.
   RunResult result = spec.explain ? run_for_story(world, spec.subject) : world.run();
   current_world = nullptr;
+  if (RunSpec again = spec; learn_spins(result, again)) {
+    if (spec.trace)
+      spec.trace({.words = "a thread spins, so the run begins again and lets it yield"});
+    return run_in_this_process(again, on_result);
+  }
   if (mild && result.violation) {
     result.violation->message += harsh_disk_text(fingerprint(result), *mild);
   }

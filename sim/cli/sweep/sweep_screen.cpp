@@ -101,6 +101,15 @@ std::string tested_row(const sim::SweepRecord& record) {
   }
   all.add(fault_count, "fault", " of " + counted(kind_count, "kind"));
   if (fault_count == 0) all.items.emplace_back("no fault");
+  if (const sim::Work& work = record.work; work.longest_delay_us > 0) {
+    const auto tried =
+        std::ranges::count_if(work.places, [](const auto& one) { return one.second > 0; });
+    all.items.push_back(
+        "delays of up to " + sim::delay_text(static_cast<int64_t>(work.longest_delay_us)) +
+        (work.places.empty() ? ""
+                             : fmt::format(" at {} of {}", with_commas(tried),
+                                           counted(work.places.size(), "lock site"))));
+  }
   all.add(sum_of(record.work.actions).good, "action");
   all.add(assertions_that(record, sim::PropertyState::kHeld).size(), "assertion", " that held");
   all.add(sum_of(record.work.commands).total(), "test command");

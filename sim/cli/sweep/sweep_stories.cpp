@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/wait.h>
 #include <unistd.h>
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -11,6 +12,7 @@
 #include <csignal>
 #include <filesystem>
 #include <optional>
+#include <ranges>
 
 #include "core/text.h"
 #include "sim/cli/commands/shrink.h"
@@ -37,6 +39,9 @@ constexpr std::chrono::minutes kStoryRunTimeMax{5};
 // Of more, only the end is kept, which has the verdict or the error.
 constexpr size_t kStoryBytesMax = 256 << 10;
 
+// With this, shrinking tells that it has written a story, but has found no cause.
+constexpr int kExitNoCause = 100;
+
 // Each step runs in a process of its own, because the failure may be a crash or an endless loop.
 class StoryTeller {
  public:
@@ -52,14 +57,16 @@ class StoryTeller {
     if (shrink_time) {
       const std::string path = options_.out_directory + "/" + story_name(run_.seed, ordinal);
       Step step = take_step("shrinking", *shrink_time + kStoryRunTimeMax,
-                            [&](Channel&) { return shrink_to(path, *shrink_time); });
+                            [&](Channel& parent) { return shrink_to(path, *shrink_time, parent); });
+      lacks_cause_ = step.lacks_cause;
+      const std::string cause = step.text;
       const std::string command =
           fmt::format("{} explain {}{}", program_name(), shell_word(path),
                       options_.choice.source.command ? "" : run_flags(options_.choice, "", {}));
       if (step.is_done)
         step = take_step("explaining", run_time_max_,
                          [&](Channel& parent) { return explain_file(path, command, parent); });
-      if (step.is_done) return with_timeline(step, {run_.seed, step.text, command});
+      if (step.is_done) return with_timeline(step, {run_.seed, step.text + cause, command});
       remarks = "the run could not be shrunk: " + step.text;
     }
     const Step step = take_step("explaining", run_time_max_,
@@ -68,6 +75,9 @@ class StoryTeller {
         step, {run_.seed, remarks + (step.is_done ? "" : "there is no story: ") + step.text, ""});
     return is_ended_ ? std::nullopt : std::optional(story);
   }
+
+  // True if tell() has shrunk the run, and another seed may do better.
+  bool lacks_cause() const { return lacks_cause_; }
 
   // Repeats the run in `path`. A `story` without a text gets that of this run.
   std::optional<sim::FailureStory> retell(const std::string& path, sim::FailureStory story) {
@@ -84,6 +94,7 @@ class StoryTeller {
   struct Step {
     bool is_done = false;
     std::string text;  // what it has written, or else why it has failed
+    bool lacks_cause = false;
   };
 
   // The name of a timeline depends on the final story, which the child that draws it cannot know.
@@ -122,11 +133,13 @@ class StoryTeller {
     });
     if (!has_ended) return {false, activity + " has taken too long\n"};
     const int status = child.join();
+    if (WIFEXITED(status) && WEXITSTATUS(status) == kExitNoCause)
+      return {true, printable_lines(text), true};
     if (status != 0 && text.empty()) text = activity + " has ended its process\n";
     return {status == 0, printable_lines(text)};
   }
 
-  int shrink_to(const std::string& path, std::chrono::nanoseconds time) const {
+  int shrink_to(const std::string& path, std::chrono::nanoseconds time, Channel& parent) const {
     if (!may_take_name(path, FileKind::kStory)) return kExitUsage;
     ShrinkOptions shrink;
     shrink.run.scenario = capsule_path(options_, run_.seed);
@@ -134,7 +147,13 @@ class StoryTeller {
     shrink.sought_clause = sim::test_in(run_.kind);
     shrink.wall_ns_max = static_cast<uint64_t>(time.count());
     shrink.jobs = options_.jobs;
-    return shrink_command(options_.choice, shrink);
+    bool lacks_cause = false;
+    shrink.on_result = [&](const sim::ShrinkResult& result) {
+      lacks_cause = result.cause && !result.cause->is_found();
+      parent.write(cause_text(result));
+    };
+    const int code = shrink_command(options_.choice, shrink);
+    return code == kExitOk && lacks_cause ? kExitNoCause : code;
   }
 
   int explain_file(const std::string& path, const std::string& command, Channel& parent) const {
@@ -217,6 +236,7 @@ class StoryTeller {
   const std::chrono::nanoseconds run_time_max_;
   const pid_t pid_ = getpid();  // keeps the name of a draft apart from the user's files
   bool is_ended_ = false;
+  bool lacks_cause_ = false;
 };
 
 std::vector<FailureKind> kinds_to_tell(const sim::SweepRecord& record) {
@@ -233,6 +253,7 @@ std::vector<FailureKind> kinds_to_tell(const sim::SweepRecord& record) {
 
 void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
                  sim::SweepRecord& record) {
+  constexpr int kSeedsForCauseMax = 20;
   const std::vector<FailureKind> kinds = kinds_to_tell(record);
   // If only the page wants the stories, a run that never ends must not hold up a short sweep.
   std::chrono::nanoseconds run_time_max = kStoryRunTimeMax;
@@ -245,11 +266,20 @@ void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
   for (auto left = std::ssize(kinds); const FailureKind& runs : kinds) {
     // Each kind gets an equal share of the time that the earlier ones have left.
     const std::chrono::nanoseconds share = (until - WallClock::now()) / left--;
-    const auto story = StoryTeller(options, heartbeat, *runs.front(), run_time_max)
-                           .tell(share.count() > 0 ? std::optional(share) : std::nullopt,
-                                 ++told_counts[runs.front()->seed]);
-    if (!story) return;
-    record.stories[runs.front()->kind] = *story;
+    const auto kind_until = WallClock::now() + share;
+    // The first story stays, unless that of a later seed has a cause.
+    for (const sim::FailedRun* run : runs | std::views::take(kSeedsForCauseMax)) {
+      const bool is_first = run == runs.front();
+      const std::chrono::nanoseconds time = kind_until - WallClock::now();
+      if (!is_first && time.count() <= 0) break;
+      StoryTeller teller(options, heartbeat, *run, run_time_max);
+      const auto story = teller.tell(time.count() > 0 ? std::optional(time) : std::nullopt,
+                                     ++told_counts[run->seed]);
+      if (!story) return;
+      const bool has_cause = !story->explain.empty() && !teller.lacks_cause();
+      if (is_first || has_cause) record.stories[run->kind] = *story;
+      if (has_cause || (is_first && !teller.lacks_cause())) break;
+    }
   }
 }
 

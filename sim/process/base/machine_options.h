@@ -10,11 +10,13 @@
 #include <string_view>
 #include <vector>
 
+#include "core/env.h"
 #include "sim/process/base/addresses.h"
 #include "sim/process/base/container.h"
 #include "sim/process/base/deeds.h"
 #include "sim/process/base/policies.h"
 #include "sim/process/image/image.h"
+#include "sim/world/steps/passes.h"
 #include "sim/world/steps/step.h"
 #include "sim/world/story_place.h"
 
@@ -80,32 +82,30 @@ struct TextUse {
   bool is_printed = false;  // so kPrint has had these bytes
 };
 
-struct CodePlace {
-  std::string file;  // without its folder
-  uint64_t address = 0;
-
-  auto operator<=>(const CodePlace&) const = default;
-};
-
-// Delays the thread that makes the `ordinal`th pass at a place. Without a file, it delays threads
-// again and again, for up to this length, and the address is any number that picks the places.
-struct DelayOrder {
-  int64_t id = 0;
-  CodePlace place;
+// Holds the thread that makes the `ordinal`th pass at a point. Passes at a site count from the
+// order on, and calls from the start of their thread.
+struct Hold {
+  int64_t id = 0;  // of the fault
+  HoldPoint point = {};
   uint64_t ordinal = 1;
-  int64_t length_ms = 0;
-};
-
-// Delays threads as they return from system calls: after one call in `count`, by up to this length.
-// `place` is any number that picks the calls. With `call`, there is one delay of this length, when
-// the thread with the id `place` returns from that call for the `ordinal`th time in its life.
-struct BusyOrder {
-  int64_t id = 0;
   int64_t length_us = 0;
-  uint64_t place = 0;
-  uint64_t count = 1;
-  std::string call = {};
-  uint64_t ordinal = 1;
+  // While it lasts, each likely site begins a new turn. The last turn before its end is reported.
+  bool is_traced = false;
+};
+
+// Draws holds of up to this length while the programs run: at sites, or after one call in so many.
+struct HoldSearch {
+  int64_t id = 0;
+  uint64_t choice = 0;  // any number
+  int64_t length_us = 0;
+  uint64_t calls_per_hold = 0;  // 0 for sites
+};
+
+struct HeldThread {
+  int tid = 0;
+  Time at;
+  // The same hold would have happened if it had been ordered at this time of the plan.
+  int64_t ordered_ms = 0;
 };
 
 // Gets the output of a command, as MachineOptions::on_line does.
@@ -136,6 +136,8 @@ struct MachineOptions {
   int64_t epoch_s = 1'893'456'000;            // the wall clock at Time(): 2030-01-01
   // Up to four addresses of instructions, before which a thread lets others run.
   std::vector<uint64_t> yield_points{};
+  // The same, but only after many passes in one turn. See Machine::spins().
+  std::vector<uint64_t> spins{};
   ImagePtr image{};                        // null: the files of the real computer
   Volumes volumes = {{"/data", nullptr}};  // with a `disk`, there must be one
   // Real files and folders (the values) that programs can read under other absolute paths (the
@@ -145,6 +147,10 @@ struct MachineOptions {
   std::map<std::string, std::string> files{};
 
   MachinePolicies policies = kServerPolicies;
+  // A thread runs until it waits or its slice ends, and the one that has been ready for longest
+  // follows. So only holds vary the order. Otherwise, the seed chooses at each call.
+  bool has_plain_order = false;
+  bool lists_passes = false;  // see Machine::passes()
   // Checks all of the kernel's state after each turn. This is slow, and changes no run.
   bool checks_invariants = kIsSanitizerBuild;
   // Programs see the files of the real computer as its user does, and can change copies of them.
@@ -154,7 +160,7 @@ struct MachineOptions {
   // see.
   std::function<bool(const std::string& real_path)> hides{};
 
-  // The callbacks must not call the machine, except for stack_of() and write_core().
+  // The callbacks must not call the machine, except to look at threads, and for write_core().
   // A line, without its end, that a program has written to the descriptor 1 or 2. For its
   // writes, see MachineObserver::on_output().
   std::function<void(int descriptor, std::string_view line, const OutputWrites&)> on_line{};
@@ -167,10 +173,10 @@ struct MachineOptions {
   std::function<void(const Death&)> on_death{};
   // A process of the program is killed with all others, and so gets no Death.
   std::function<void(const Deeds&)> on_killed{};
-  // A thread is being delayed, just as it would by this order at `begin_ms`. Delays need this.
-  std::function<void(const DelayOrder&, int64_t begin_ms, int tid)> on_delay{};
-  // A thread is being delayed, just as it would by this order. A busy computer needs this.
-  std::function<void(const BusyOrder&)> on_busy{};
+  // A thread is being held, just as it would by this order. Holds need this.
+  std::function<void(const Hold&, const HeldThread&)> on_hold{};
+  // The last turn before the end of a traced hold begins, or has ended.
+  std::function<void(int tid, Time at, bool has_ended)> on_last_turn{};
   // If set, gets each system call as text.
   std::function<void(const std::string& text)> on_call{};
   // If set, the machine has /usr/lib/libvoidstar.so, which Antithesis's SDKs look for. This gets

@@ -14,6 +14,7 @@
 //     reports_all_lacks          no      yes
 //     ends_with_first_process    no      yes
 //     asks_python_for_stacks     no      yes
+//     learns_spins               no      yes
 #pragma once
 
 namespace tally::sim {
@@ -48,6 +49,9 @@ struct MachinePolicies {
   bool ends_with_first_process = false;
   // Stack traces show the lines of Python. This needs PYTHONFAULTHANDLER in the environment.
   bool asks_python_for_stacks = false;
+  // A loop that never ends its turn is searched for atomic instructions, at which it yields in the
+  // next attempt (see Machine::spins()). A server shares its boot, and has `yields_at` instead.
+  bool learns_spins = false;
 };
 
 inline constexpr MachinePolicies kServerPolicies{};
@@ -59,6 +63,7 @@ inline constexpr MachinePolicies kTestPolicies{.has_exact_time = true,
                                                .reserves_low_ports = true,
                                                .reports_all_lacks = true,
                                                .ends_with_first_process = true,
-                                               .asks_python_for_stacks = true};
+                                               .asks_python_for_stacks = true,
+                                               .learns_spins = true};
 
 }  // namespace tally::sim

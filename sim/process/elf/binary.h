@@ -104,6 +104,8 @@ class Binary {
 std::string short_name(const char* symbol);
 
 // ---- sites.cpp
+// True if the first instruction has the prefix `lock`, or exchanges with memory.
+bool is_atomic_instruction(std::string_view code);
 // Each returns the length of the first instruction if it is of that kind, or 0.
 size_t atomic_update_length(std::string_view code);  // lock cmpxchg, or lock xadd
 size_t repeated_length(std::string_view code);       // such as rep movs

@@ -90,6 +90,11 @@ bool has_prefix(std::string_view code, const InstructionShape& one, const char* 
   return code.substr(0, one.prefix_count).find_first_of(prefixes) != code.npos;
 }
 
+bool is_atomic(std::string_view code, const InstructionShape& one) {
+  return (one.prefix_count > 0 && has_prefix(code, one, "\xf0")) ||
+         (one.mnemonic == ZYDIS_MNEMONIC_XCHG && (one.opcode | 1) == 0x87 && one.mod != 3);
+}
+
 class SiteFinder {
  public:
   explicit SiteFinder(const Binary& binary) : binary_(binary), callees_(find_callees(binary)) {}
@@ -145,8 +150,7 @@ class SiteFinder {
     const auto look = [&](uint64_t address, std::string_view code, const auto& one) {
       const uint64_t end = address + code.size();
       const auto first = static_cast<uint8_t>(code[0]);
-      if ((one.prefix_count > 0 && has_prefix(code, one, "\xf0")) ||
-          (one.mnemonic == ZYDIS_MNEMONIC_XCHG && (one.opcode | 1) == 0x87 && one.mod != 3)) {
+      if (is_atomic(code, one)) {
         uses.push_back({address, end, 0});
       } else if (one.mnemonic == ZYDIS_MNEMONIC_PAUSE) {
         spins.push_back(address);
@@ -205,6 +209,11 @@ std::vector<uint64_t> Binary::instructions_around(uint64_t address) const {
   ShapeDecoder decoder;
   if (!decode_function(decoder, *this, function->first, function->second, add)) all.clear();
   return all;
+}
+
+bool is_atomic_instruction(std::string_view code) {
+  ZydisDecodedInstruction one;
+  return decode(code, one) && is_atomic(code, shape_of(one));
 }
 
 size_t atomic_update_length(std::string_view code) {

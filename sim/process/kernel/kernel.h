@@ -7,13 +7,12 @@
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
-#include "sim/process/kernel/busy_computer.h"
+#include "sim/process/kernel/holds.h"
 #include "sim/process/kernel/mapped_files.h"
 #include "sim/process/kernel/memory_limit.h"
 #include "sim/process/kernel/process.h"
 #include "sim/process/kernel/refusals.h"
 #include "sim/process/kernel/scheduler.h"
-#include "sim/process/kernel/thread_delays.h"
 #include "sim/process/kernel/thread_queues.h"
 #include "sim/process/sockets/socket_layer.h"
 #include "sim/process/tracer/processor.h"
@@ -83,8 +82,7 @@ struct Kernel final : SocketLayer {
   const CallHandlers calls;
   Scheduler scheduler{*this};
   ThreadQueues queues{*this};
-  ThreadDelays delays{*this};
-  BusyComputer busy{*this};
+  Holds holds{*this};
   Refusals refusals{*this};
   MappedFiles mapped_files{*this};
   MemoryLimit memory_limit{*this};

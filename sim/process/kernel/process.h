@@ -131,6 +131,8 @@ struct Thread {
     bool is_ready = false;
     int64_t due_ns = kForeverNs;  // when it must be looked at again, unless it is ready
     uint64_t wait_ordinal = 0;    // of its current or last wait, among all of the machine
+    int64_t ticket = 0;           // while it is ready: the lowest is next in a plain order
+    bool goes_first = false;      // when it is ready again
   };
 
   bool is_held() const { return is_stalled || process->is_stopped; }
@@ -153,11 +155,14 @@ struct Thread {
   std::function<const void*()> lock_holder;  // while it waits for a lock: who has that now
   bool is_stalled = false;
   int64_t parked_until_ns = 0;
-  int64_t busy_until_ns = 0;                 // see BusyComputer
+  int64_t busy_until_ns = 0;                 // a hold after a call, which no signal ends
   std::map<uint64_t, uint64_t> call_counts;  // by their numbers
-  int fruitless_count = 0;  // how often in a row it has yielded, or was found spinning
-  int64_t yield_count = 0;  // since its last other call
-  bool has_polled = false;  // its last call has found nothing, or has only read the clock
+  int fruitless_count = 0;        // how often in a row it has yielded, or was found spinning
+  int64_t yield_count = 0;        // since its last other call
+  int slice_turn_count = 0;       // in a plain order, since it last got its ticket
+  int64_t spins_since_ns = 0;     // if it has made no call since it yielded at one of `spins`
+  uint64_t spin_yield_count = 0;  // in its life
+  bool has_polled = false;        // its last call has found nothing, or has only read the clock
 
   SignalSet mask = 0;
   std::optional<SignalSet> mask_after_call;

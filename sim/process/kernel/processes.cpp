@@ -101,7 +101,7 @@ void Kernel::end_thread(Thread& thread) {
   if (breakdown.text.empty()) calls.release_futexes(*this, thread);
   thread.task.reset();
   queues.remove(thread);
-  busy.forget(thread);
+  holds.forget(thread);
   ended_tids_.push_back(thread.first_tid);
 }
 

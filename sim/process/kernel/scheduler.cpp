@@ -136,14 +136,27 @@ int64_t Scheduler::find_ready_threads() {
   }
 }
 
+// A slice is about what a thread does before another processor has started one that it has woken.
+Thread& Scheduler::choose_plainly() {
+  constexpr int kSliceTurnCount = 16;
+  ThreadQueues& queues = kernel_.queues;
+  if (queues.first_in_line().slice_turn_count >= kSliceTurnCount)
+    queues.send_to_back(queues.first_in_line());
+  return queues.first_in_line();
+}
+
 // Each seed has its own rate of switches, from every call to every 16th.
 Thread& Scheduler::choose_thread() {
+  const bool is_mixed = kernel_.now_ns() >= mixing_.from_ns;
+  if (kernel_.options.has_plain_order && !is_mixed) return choose_plainly();
   const std::vector<Thread*>& ready = kernel_.queues.ready();
   if (ready.size() == 1) return *ready[0];
-  const uint64_t key =
-      kernel_.policies().has_steady_thread_order ? ++choice_count_ : kernel_.call_count + 1;
-  const uint64_t bits = kernel_.draw(Stream::kThreadOrder, key);
-  const uint64_t calls_per_switch = uint64_t{1} << kernel_.draw(Stream::kThreadOrder, 0) % 5;
+  const auto bits_of = [&](uint64_t key) {
+    return is_mixed ? draw(mixing_.seed, key) : kernel_.draw(Stream::kThreadOrder, key);
+  };
+  const uint64_t bits = bits_of(
+      kernel_.policies().has_steady_thread_order ? ++choice_count_ : kernel_.call_count + 1);
+  const uint64_t calls_per_switch = uint64_t{1} << bits_of(0) % 5;
   const auto last = std::ranges::lower_bound(ready, last_first_tid_, {}, &Thread::first_tid);
   if (last != ready.end() && (*last)->tid == last_tid_ && bits % calls_per_switch != 0)
     return **last;
@@ -174,32 +187,50 @@ void Scheduler::park_spinner(Thread& thread) {
   ++spin_count_;
   // It may well wait for a thread that we have stalled or delayed.
   const bool has_stall = std::ranges::any_of(kernel_.threads(), &Thread::is_stalled) ||
-                         kernel_.delays.held_until_ns() > kernel_.now_ns() ||
-                         kernel_.busy.next_end_ns() != kForeverNs;
+                         kernel_.holds.held_until_ns() > kernel_.now_ns() ||
+                         kernel_.holds.next_end_after_call_ns() != kForeverNs;
   if (has_stall) thread.fruitless_count = std::min(thread.fruitless_count, kParkingsMax - 3);
   if (thread.fruitless_count >= kParkingsMax) {
     give_up_at(thread, "is in a loop that never yields");
   }
   thread.parked_until_ns =
-      std::max(kernel_.delays.held_until_ns(),
+      std::max(kernel_.holds.held_until_ns(),
                kernel_.now_ns() + (kFirstParkingNs << thread.fruitless_count++));
+}
+
+// The loop may also be work that ends by itself, so the pauses grow slowly.
+void Scheduler::pause_in_loop(Thread& thread) {
+  constexpr int64_t kSpinNsMax = 300 * kSecondNs;
+  ++spin_count_;
+  ++thread.spin_yield_count;
+  if (thread.spins_since_ns == 0) thread.spins_since_ns = kernel_.now_ns();
+  const int64_t spun_ns = kernel_.now_ns() - thread.spins_since_ns;
+  if (spun_ns > kSpinNsMax)
+    give_up_at(thread, "has been in a loop without a call for five minutes");
+  thread.parked_until_ns = kernel_.now_ns() + std::max<int64_t>(1'000'000, spun_ns / 8);
 }
 
 void Scheduler::take_turn(Thread& thread) {
   CHECK(thread.task && !thread.wait);
+  if (kernel_.holds.keeps_from_turn(thread)) return;
   kernel_.current = &thread;
   last_tid_ = thread.tid;
   last_first_tid_ = thread.first_tid;
   kernel_.queues.note_change(thread);
   kernel_.clock->readings_left = kClockReadingsPerTurn;
+  const std::optional<Time> last_turn = kernel_.holds.tell_last_turn(thread);
   const TurnEnd end = run_turn(kernel_, thread);
+  if (last_turn && thread.task) kernel_.options.on_last_turn(thread.tid, *last_turn, true);
   charge_call(thread);
+  if (end != TurnEnd::kDelay) ++thread.slice_turn_count;
+  if (end == TurnEnd::kLoop) pause_in_loop(thread);
   if (end == TurnEnd::kSpin) park_spinner(thread);
   if (end == TurnEnd::kYield) thread.parked_until_ns = kernel_.now_ns() + next_yield_ns(thread);
   if (end == TurnEnd::kFault) deliver_fault(kernel_, thread);
   if (end != TurnEnd::kCall) return;
   thread.call_number = thread.task->registers.orig_rax;
   if (thread.call_number != SYS_sched_yield) thread.yield_count = thread.fruitless_count = 0;
+  thread.spins_since_ns = 0;
   may_take_step_ = kernel_.options.on_step && thread.process->command == 0;
   make_call(thread);
   if (calls_until_stall_ > 0 && --calls_until_stall_ == 0) stall(thread);
@@ -236,7 +267,7 @@ void Scheduler::finish_call(Thread& thread, int64_t result) {
   kernel_.digest = tally::draw(kernel_.digest, thread.call_number, thread.tid, kernel_.now_ns(),
                                is_accidental ? 0 : result);
   if (kernel_.options.on_call) kernel_.options.on_call(finished_call_text(thread, result));
-  kernel_.busy.after_call(thread);
+  kernel_.holds.after_call(thread);
 }
 
 int64_t Scheduler::run(int64_t until_ns) {
@@ -246,13 +277,14 @@ int64_t Scheduler::run(int64_t until_ns) {
     int64_t next_ns = find_ready_threads();
     kernel_.current = nullptr;
     if (kernel_.options.checks_invariants) kernel_.check_invariants();
+    if (look_) std::exchange(look_, nullptr)();
     if (kernel_.queues.ready().empty()) {
       if (std::exchange(waits_for_shared_lock_, false))
         next_ns = std::min(next_ns, kernel_.now_ns() + 2'000'000);
       if (watches_shared_files_) next_ns = std::min(next_ns, kernel_.now_ns() + 20'000'000);
       busy_call_count_ = idle_call_count_ = 0;
       return std::min(
-          {kernel_.busy.next_end_ns(), kernel_.sockets->loopback.next_arrival_ns(),
+          {kernel_.holds.next_end_after_call_ns(), kernel_.sockets->loopback.next_arrival_ns(),
            at_next_tick(kernel_, std::min(next_ns, kernel_.volume.next_write_back_ns()))});
     }
     if (kernel_.now_ns() >= until_ns) break;

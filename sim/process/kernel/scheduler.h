@@ -6,7 +6,8 @@
 // 2. Waiting calls are tried again, the longest wait first. As in the wait queues of Linux, a lock
 //    or a connection goes to the longest waiter.
 // 3. Each thread takes one signal, the oldest thread first.
-// It repeats these steps until they change nothing. Then the seed chooses among the ready threads.
+// It repeats these steps until they change nothing. Then it chooses among the ready threads (see
+// MachineOptions::has_plain_order).
 // ThreadQueues leaves out the threads for which these steps would do nothing.
 #pragma once
 
@@ -61,13 +62,18 @@ class Scheduler {
   void stall_thread(uint64_t choice);
   void cancel_stall() { calls_until_stall_ = 0; }
   void release_threads();
+  // See Machine for these two.
+  void mix_threads(int64_t from_ns, uint64_t seed) { mixing_ = {from_ns, seed}; }
+  void look_after_turn(std::function<void()> look) { look_ = std::move(look); }
 
  private:
   int64_t find_ready_threads();
   void try_to_finish(Thread& thread);
   Thread& choose_thread();
   void take_turn(Thread& thread);
+  Thread& choose_plainly();
   void park_spinner(Thread& thread);
+  void pause_in_loop(Thread& thread);
   int64_t coarse_polling_ns();
   void charge_call(Thread& thread);
   int64_t answer_call(Thread& thread);
@@ -80,6 +86,11 @@ class Scheduler {
   int last_tid_ = 0;
   int last_first_tid_ = 0;     // Thread::first_tid of that thread
   uint64_t choice_count_ = 0;  // how often several threads were ready
+  struct Mixing {
+    int64_t from_ns = kForeverNs;
+    uint64_t seed = 0;
+  } mixing_;
+  std::function<void()> look_;
   uint64_t moved_count_ = 0;
   bool waits_for_shared_lock_ = false;  // since the machine was last idle
   bool watches_shared_files_ = false;   // for good

@@ -41,10 +41,22 @@ void ThreadQueues::set_place(Thread& thread, bool is_ready, int64_t due_ns) {
     const auto at = std::ranges::lower_bound(ready_, thread.first_tid, {}, &Thread::first_tid);
     CHECK(is_ready != (at != ready_.end() && *at == &thread));
     is_ready ? ready_.insert(at, &thread) : ready_.erase(at);
+    is_ready ? send_to_back(thread)
+             : static_cast<void>(line_.erase(std::exchange(place.ticket, 0)));
   }
   if (place.due_ns == due_ns) return;
   timed_.erase({std::exchange(place.due_ns, due_ns), thread.first_tid});
   if (due_ns != kForeverNs) timed_[{due_ns, thread.first_tid}] = &thread;
+}
+
+void ThreadQueues::send_to_back(Thread& thread) {
+  Thread::Place& place = thread.place;
+  CHECK(place.is_ready);
+  line_.erase(place.ticket);
+  ++ticket_count_;
+  place.ticket = std::exchange(place.goes_first, false) ? -ticket_count_ : ticket_count_;
+  line_[place.ticket] = &thread;
+  thread.slice_turn_count = 0;
 }
 
 // ---- Waits
@@ -141,7 +153,8 @@ void ThreadQueues::check_invariants() const {
     CHECK(!wait.attempt || (wait.is_told && wait.attempt() == kWaits),
           "thread {} has missed the end of its wait", tid);
   }
-  CHECK(ready_count == ready_.size() && futex_count == futexes_.size());
+  CHECK(ready_count == ready_.size() && ready_count == line_.size() &&
+        futex_count == futexes_.size());
 }
 
 }  // namespace tally::sim::os

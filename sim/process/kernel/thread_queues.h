@@ -41,6 +41,11 @@ class ThreadQueues {
   // The oldest first. These two are valid while no change is noted.
   const std::vector<Thread*>& ready() const { return ready_; }
   int64_t next_due_ns() const { return timed_.empty() ? kForeverNs : timed_.begin()->first.first; }
+  // Of the ready threads, the last that a hold has released, or else the longest waiter.
+  Thread& first_in_line() const { return *line_.begin()->second; }
+  void send_to_back(Thread& thread);
+  // The thread is being held, and will go on as soon as that ends.
+  void let_go_first(Thread& thread) { thread.place.goes_first = true; }
   // How often these functions have passed a thread on. It measures the scheduler's work.
   uint64_t visit_count() const { return visit_count_; }
 
@@ -57,6 +62,8 @@ class ThreadQueues {
   // By Thread::Place::wait_ordinal. A wait that is told of no news stays here until it ends.
   std::map<uint64_t, Thread*> retries_;
   std::map<std::pair<FutexKey, uint64_t>, Thread*> futexes_;  // by the key and the ordinal
+  std::map<int64_t, Thread*> line_;  // the ready threads, by Thread::Place::ticket
+  int64_t ticket_count_ = 0;
   uint64_t wait_count_ = 0;
   uint64_t visit_count_ = 0;
 };

@@ -28,15 +28,16 @@ class Turn {
       : kernel_(kernel), thread_(thread), observer_(observer) {}
 
   TurnEnd run() {
-    kernel_.delays.begin_turn(thread_);
+    kernel_.holds.begin_turn(thread_);
     // A patched instruction takes no turn, unless a loop repeats it.
     for (int patched_count = 0; patched_count < 10'000;) {
       if (observer_ != nullptr) leash_ = observer_->arrive(task_.take_met_watches());
-      if (kernel_.delays.holds(thread_)) return TurnEnd::kDelay;
+      if (kernel_.holds.ends_turn(thread_)) return TurnEnd::kDelay;
       const std::optional<Stop> stop = advance();
       if (!stop) return thread_.task ? TurnEnd::kSpin : TurnEnd::kKilled;
       if (stop == Stop::kCall) return TurnEnd::kCall;
       if (stop == Stop::kBreakpoint && is_at_yield_point()) return TurnEnd::kYield;
+      if (stop == Stop::kBreakpoint && has_spun()) return TurnEnd::kLoop;
       if (stop != Stop::kFault) continue;
       switch (emulate_instruction(instruction_context(kernel_, task_), task_)) {
         case Instruction::kPatched: ++patched_count; break;
@@ -55,10 +56,34 @@ class Turn {
     return std::ranges::count(kernel_.options.yield_points, rip()) > 0;
   }
 
+  // A loop that only waits must yield soon, or a JVM would compile it to other addresses. The
+  // counts vary, so that a loop does not always yield while it has its lock.
+  bool has_spun() {
+    constexpr uint64_t kPassCountMin = 1000;
+    if (std::ranges::count(kernel_.options.spins, rip()) == 0) return false;
+    const uint64_t state = local_state_of(task_);
+    if (std::exchange(spin_states_[rip()], state) == state) ++idle_pass_count_;
+    const uint64_t more = thread_.spin_yield_count % 4;
+    return idle_pass_count_ > 1 + more || ++spin_pass_count_ > kPassCountMin + more;
+  }
+
+  // Returns true if the next start of the machine can do better.
+  bool learns_spin(const Loop& loop) {
+    std::vector<uint64_t>& spins = kernel_.options.spins;
+    const size_t known_count = spins.size();
+    for (const uint64_t address : loop.atomics) {
+      const size_t used_count = spins.size() + kernel_.options.yield_points.size();
+      if (used_count < kDebugRegisterCount && std::ranges::count(spins, address) == 0)
+        spins.push_back(address);
+    }
+    return spins.size() > known_count;
+  }
+
   void set_traps() {
     std::vector<DebugRegister> all;
     for (const uint64_t address : kernel_.options.yield_points) all.push_back({address});
-    for (const uint64_t address : kernel_.delays.generated_sites(thread_)) {
+    for (const uint64_t address : kernel_.options.spins) all.push_back({address});
+    for (const uint64_t address : kernel_.holds.generated_sites(thread_)) {
       all.push_back({address});
       if (address == rip()) task_.pass_breakpoint();
     }
@@ -72,7 +97,7 @@ class Turn {
   std::optional<Stop> advance() {
     set_traps();
     const bool is_wanted = breakpoints_.has(rip()) &&
-                           (leash_.breakpoints.contains(rip()) || kernel_.delays.wants(thread_));
+                           (leash_.breakpoints.contains(rip()) || kernel_.holds.wants(thread_));
     if (leash_.is_step || is_wanted) return step();
     if (breakpoints_.has(rip())) breakpoints_.lift(task_, rip());
     const std::optional<Stop> stop = resume();
@@ -112,6 +137,7 @@ class Turn {
   // Returns nullopt if the thread spins, or was killed.
   std::optional<Stop> run_to_stop() {
     constexpr unsigned kSilentSecondsMax = 10;
+    constexpr unsigned kIdleTicks = 64;  // a loop that only waits is known sooner
     for (unsigned ticks = 1; ticks * Tracee::kTickMs < kSilentSecondsMax * 1000; ++ticks) {
       std::optional<Stop> stop = task_.resume();
       kernel_.memory_limit.enforce_if_due();
@@ -119,19 +145,26 @@ class Turn {
       if (stop == Stop::kTick && ticks > 1 && std::has_single_bit(ticks)) {
         stop = park_if_spinning(task_, size_t{32} * ticks);
       }
+      if (stop == Stop::kStepped && ticks == kIdleTicks && kernel_.policies().learns_spins) {
+        const Loop loop = atomics_in_loop(task_, /*only_idle=*/true);
+        stop = loop.last_stop;
+        if (stop == Stop::kStepped && learns_spin(loop)) give_up("waits in a loop");
+      }
       if (stop != Stop::kTick && stop != Stop::kStepped) return stop;
     }
     // Only the processor's counters could end this turn at a place that repeats, so the user must.
     const std::optional<uint64_t> address = address_in_loop(task_);
-    if (observer_ != nullptr) observer_->end_turn(TurnEnd::kSpin);
-    kernel_.scheduler.give_up_at(
-        thread_,
-        fmt::format(
-            "has computed for {} seconds without a system call{}", kSilentSecondsMax,
-            address
-                ? fmt::format(". If it waits for another thread, give its nodes yields_at: {:#x}",
+    if (kernel_.policies().learns_spins) learns_spin(atomics_in_loop(task_, /*only_idle=*/false));
+    give_up(fmt::format(
+        "has computed for {} seconds without a system call{}", kSilentSecondsMax,
+        address ? fmt::format(". If it waits for another thread, give its nodes yields_at: {:#x}",
                               *address)
                 : ""));
+  }
+
+  [[noreturn]] void give_up(const std::string& what) {
+    if (observer_ != nullptr) observer_->end_turn(TurnEnd::kSpin);
+    kernel_.scheduler.give_up_at(thread_, what);
   }
 
   Kernel& kernel_;
@@ -140,6 +173,10 @@ class Turn {
   Tracee& task_ = *thread_.task;
   Breakpoints& breakpoints_ = thread_.task->space().breakpoints;
   Leash leash_;
+  // At MachineOptions::spins. An idle pass finds the state of the last one there.
+  std::map<uint64_t, uint64_t> spin_states_;
+  uint64_t spin_pass_count_ = 0;
+  uint64_t idle_pass_count_ = 0;
 };
 
 }  // namespace

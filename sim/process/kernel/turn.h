@@ -11,6 +11,7 @@ enum class TurnEnd : uint8_t {
   kFault,        // see Tracee::fault()
   kInstruction,  // that we have emulated
   kYield,        // see MachineOptions::yield_points
+  kLoop,         // see MachineOptions::spins
   kSpin,
   kDelay,
   kKilled,

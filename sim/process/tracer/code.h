@@ -62,7 +62,7 @@ class Breakpoints {
 // One for each memory. fork() copies it.
 struct Code {
   bool has_threads = false;
-  // For ThreadDelays: as of which of its versions these are listed, and its aims are planted.
+  // For Holds: as of which of its versions these are listed, and its aims are planted.
   std::vector<Module> modules;
   uint64_t listed_version = 0;
   uint64_t planted_version = 0;

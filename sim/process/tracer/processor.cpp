@@ -6,8 +6,12 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "sim/process/elf/binary.h"
+
 namespace tally::sim::os {
 namespace {
+
+constexpr int kLoopStepsMax = 50'000;
 
 // Returns nullopt if there is too much memory to compare.
 std::optional<uint64_t> memory_hash(const Tracee& task) {
@@ -72,8 +76,46 @@ std::optional<Tracee::Stop> park_if_spinning(Tracee& task, size_t steps_max) {
   return std::nullopt;
 }
 
+uint64_t local_state_of(const Tracee& task) {
+  Registers state = task.registers;
+  state.eflags = 0;
+  std::array<char, 512> stack{};
+  try {
+    task.read(state.rsp, stack.data(), stack.size());
+  } catch (const Errno&) {
+    // The stack ends there.
+  }
+  return hash_bytes(bytes_of(stack), hash_bytes(bytes_of(state)));
+}
+
+Loop atomics_in_loop(Tracee& task, bool only_idle) {
+  struct Seen {
+    bool is_atomic = false;
+    bool repeats = false;
+    std::optional<uint64_t> state = {};
+  };
+  std::map<uint64_t, Seen> seen;
+  const int steps_max = only_idle ? kLoopStepsMax / 10 : kLoopStepsMax;
+  Loop loop;
+  for (int i = 0; i < steps_max && (loop.last_stop = task.step()) == Tracee::Stop::kStepped; ++i) {
+    const uint64_t address = task.registers.rip;
+    const auto [found, is_new] = seen.try_emplace(address);
+    Seen& one = found->second;
+    if (is_new) {
+      const std::array code = {task.peek(address).value_or(0), task.peek(address + 8).value_or(0)};
+      one.is_atomic = is_atomic_instruction(bytes_of(code));
+    }
+    if (!one.is_atomic) continue;
+    const uint64_t state = only_idle ? local_state_of(task) : 0;
+    one.repeats |= std::exchange(one.state, state) == state;
+  }
+  for (const auto& [address, one] : seen) {
+    if (one.repeats && loop.atomics.size() < 2) loop.atomics.push_back(address);
+  }
+  return loop;
+}
+
 std::optional<uint64_t> address_in_loop(Tracee& task) {
-  constexpr int kLoopStepsMax = 50'000;
   // By the depth of the stack, and then by the address.
   std::map<std::pair<uint64_t, uint64_t>, int> counts;
   for (int i = 0; i < kLoopStepsMax && task.step() == Tracee::Stop::kStepped; ++i) {

@@ -38,6 +38,14 @@ uint64_t processor_hash();
 std::optional<Tracee::Stop> park_if_spinning(Tracee& task, size_t steps_max);
 // Steps the task, and returns the address of an instruction that its outermost function repeats.
 std::optional<uint64_t> address_in_loop(Tracee& task);
+// A hash of the registers, and of the top of the stack, where interpreters have their variables.
+uint64_t local_state_of(const Tracee& task);
+struct Loop {
+  std::vector<uint64_t> atomics;  // the addresses of the first two atomic instructions that repeat
+  Tracee::Stop last_stop = Tracee::Stop::kStepped;
+};
+// Steps the task. With `only_idle`, an instruction must also repeat with the same local state.
+Loop atomics_in_loop(Tracee& task, bool only_idle);
 
 uint64_t hash_bytes(std::string_view bytes, uint64_t seed = 0);
 

@@ -34,7 +34,7 @@ constexpr FaultKind kProjectFaults[] = {PARTITION,     ONE_WAY,       BRIDGE, RI
                                         STALL_THREADS, DELAY_THREADS, BUSY,   SLOW_LOOPBACK};
 
 // For a test without servers. Hardly any would survive a thread that stalls for seconds.
-constexpr FaultKind kLoneTestFaults[] = {DELAY_THREADS, BUSY, SLOW_LOOPBACK};
+constexpr FaultKind kLoneTestFaults[] = {DELAY_THREADS, BUSY, SLOW_LOOPBACK, CLOCK_JUMP};
 
 // Few servers promise to survive these, so a file must list them.
 constexpr FaultKind kProgramDamage[] = {BIT_ROT, CUT_FILE, WIPE};
@@ -145,7 +145,7 @@ class ClusterReader : public FieldReader {
   // Returns why the programs cannot have this kind of fault, or "".
   std::string kind_error(FaultKind kind) const {
     if (server_count() == 0 && std::ranges::count(kLoneTestFaults, kind) == 0)
-      return "a test without servers meets only DELAY_THREADS, BUSY and SLOW_LOOPBACK";
+      return "a test without servers meets only DELAY_THREADS, BUSY, SLOW_LOOPBACK and CLOCK_JUMP";
     if (kind == IDLE) return "IDLE only holds back requests, and belongs in no list of faults";
     if (kind == ACTION) return file_.action().empty() ? "the fault ACTION needs an `action`" : "";
     if (kind == UPGRADE) return has_upgrade() ? "" : "the fault UPGRADE needs nodes with `upgrade`";

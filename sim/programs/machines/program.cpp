@@ -12,6 +12,7 @@
 #include "sim/plan/streams.h"
 #include "sim/programs/config/containers.h"
 #include "sim/programs/machines/assertions.h"
+#include "sim/programs/search/delay_plans.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
 #include "sim/world/stages.h"
@@ -76,10 +77,18 @@ MachineOptions Program::options(SimDisk* disk) {
   if (number_ < programs_.node_count()) {
     chosen.on_step = [this](const NodeStep& step) { return step_listener_(step); };
   }
-  if (number_ < programs_.node_count() && programs_.setup.faults.contains(DELAY_THREADS))
-    chosen.on_delay = [this](const auto&... delay) { delay_listener_(delay...); };
-  if (number_ < programs_.node_count() && programs_.setup.faults.contains(BUSY))
-    chosen.on_busy = [this](const BusyOrder& order) { busy_listener_(order); };
+  const std::set<FaultKind>& faults = programs_.setup.faults;
+  if (number_ < programs_.node_count() && (faults.contains(DELAY_THREADS) || faults.contains(BUSY)))
+    chosen.on_hold = [this](const auto&... hold) { hold_listener_(hold...); };
+  if (programs_.setup.test == number_) {
+    const RunSpec& spec = programs_.spec;
+    chosen.spins =
+        spec.spins.empty() && spec.subject.calm_test ? spec.subject.calm_test->spins : spec.spins;
+    chosen.has_plain_order = programs_.setup.server_count() == 0;
+    chosen.lists_passes = chosen.has_plain_order && spec.record && faults.contains(DELAY_THREADS) &&
+                          std::ranges::none_of(spec.plan, holds_threads);
+    chosen.on_last_turn = [this](const auto&... turn) { last_turn_listener_(turn...); };
+  }
   chosen.on_death = [this](const Death& death) { on_death(death); };
   chosen.on_killed = [this](const Deeds& deeds) { workers_.remember(deeds); };
   chosen.observer = &recorder_;

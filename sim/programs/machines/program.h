@@ -91,12 +91,13 @@ class Program {
   void on_step(std::function<bool(const NodeStep&)> listener) {
     step_listener_ = std::move(listener);
   }
-  // See MachineOptions::on_delay.
-  void on_delay(decltype(MachineOptions::on_delay) listener) {
-    delay_listener_ = std::move(listener);
+  // See MachineOptions for these two.
+  void on_hold(decltype(MachineOptions::on_hold) listener) { hold_listener_ = std::move(listener); }
+  void on_last_turn(decltype(MachineOptions::on_last_turn) listener) {
+    last_turn_listener_ = std::move(listener);
   }
-
-  void on_busy(decltype(MachineOptions::on_busy) listener) { busy_listener_ = std::move(listener); }
+  // The program is about to end, and has failed. Its threads are still there.
+  void on_failed_end(std::function<void()> listener) { failed_end_listener_ = std::move(listener); }
 
  private:
   MachineOptions options(SimDisk* disk);
@@ -116,8 +117,9 @@ class Program {
   std::function<bool(const Ending&)> crash_listener_;
   std::function<void(const LogFiles::Line&)> file_listener_;
   std::function<bool(const NodeStep&)> step_listener_;
-  decltype(MachineOptions::on_delay) delay_listener_;
-  decltype(MachineOptions::on_busy) busy_listener_;
+  decltype(MachineOptions::on_hold) hold_listener_;
+  decltype(MachineOptions::on_last_turn) last_turn_listener_;
+  std::function<void()> failed_end_listener_;
   VirtualTime started_at_;
   uint64_t print_count_ = 0;
   FailureText entrypoint_advice_;  // for the command of the last start

@@ -38,6 +38,7 @@ void Program::on_death(const Death& death) {
 
   const bool is_last = death.ends_program && !death.is_of_command;
   if (is_last) {
+    if (death.exit->has_failed() && failed_end_listener_) failed_end_listener_();
     for (const LogFiles::Line& line : log_files_.flush()) on_file_line(line);
     last_ending_ = end;
   }

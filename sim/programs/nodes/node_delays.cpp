@@ -6,26 +6,45 @@
 
 #include "core/text.h"
 #include "sim/plan/plan.h"
+#include "sim/programs/search/dealt_holds.h"
+#include "sim/programs/search/delay_plans.h"
 
 namespace tally::sim {
 
 // It wakes no thread, and lasts through restarts.
 bool NodeDelays::begin(const Fault& fault) {
-  faults_[fault.id()] = {.from_ms = programs_.plan_ms(), .is_single = fault.has_call()};
+  faults_[fault.id()] = {.from_ms = programs_.plan_ms(), .is_single = is_single_hold(fault)};
   if (fault.kind() == SLOW_LOOPBACK) {
     loopback_faults_.push_back(fault);
     apply_loopback_faults();
     return true;
   }
-  const auto place = static_cast<uint64_t>(fault.place());
-  const auto ordinal = static_cast<uint64_t>(std::max<int64_t>(1, fault.ordinal()));
-  if (fault.kind() == BUSY) {
-    program_.machine().begin_busy({fault.id(), fault.by_us(), place,
-                                   static_cast<uint64_t>(fault.count()), fault.call(), ordinal});
-    return true;
+  if (!is_single_hold(fault)) return begin_search(fault);
+  Hold hold = hold_of(fault);
+  // In a random order, the further turns of a trace would make races of their own.
+  hold.is_traced =
+      programs_.setup.server_count() == 0 && !programs_.spec.redraw && has_few_singles();
+  program_.machine().hold(hold);
+  return true;
+}
+
+bool NodeDelays::begin_search(const Fault& fault) {
+  const auto choice = static_cast<uint64_t>(fault.place());
+  const TestRun* calm = programs_.spec.subject.calm_test.get();
+  if (fault.kind() == BUSY || calm == nullptr || !is_dealt(calm->passes, choice)) {
+    return program_.machine().begin_search(
+        {fault.id(), choice, delay_us_of(fault), static_cast<uint64_t>(fault.count())});
   }
-  return program_.machine().begin_delays(
-      {fault.id(), {fault.file(), place}, ordinal, fault.by_ms()});
+  for (Hold& hold : deal_holds(calm->passes, choice, delay_us_of(fault))) {
+    hold.id = fault.id();
+    if (!hold.point.is_call() || programs_.setup.faults.contains(BUSY))
+      program_.machine().hold(hold);
+  }
+  return true;
+}
+
+bool NodeDelays::has_few_singles() const {
+  return std::ranges::count_if(programs_.spec.plan, is_single_hold) <= kShownHoldsMax;
 }
 
 // Of several at once, the slowest counts.
@@ -46,16 +65,12 @@ bool NodeDelays::end(const Fault& fault) {
         "thread {} of n{} never made the call of fault {}; a changed program makes other calls",
         fault.place(), program_.number() + 1, fault.id()));
   }
-  if (fault.kind() == BUSY) {
-    program_.machine().end_busy(fault.id());
-    return false;
-  }
   if (fault.has_file() && count_of(fault) == 0) {
     programs_.findings.call_vacuous(
         fmt::format("no thread of n{} was delayed at {}+{:#x}; a new build has other addresses",
                     program_.number() + 1, printable(fault.file()), fault.place()));
   }
-  return program_.machine().end_delays(fault.id());
+  return program_.machine().end_holds(fault.id());
 }
 
 uint64_t NodeDelays::count_of(const Fault& fault) const {
@@ -63,52 +78,57 @@ uint64_t NodeDelays::count_of(const Fault& fault) const {
   return faults_.contains(fault.id()) ? faults_.at(fault.id()).count : 0;
 }
 
-void NodeDelays::on_delay(const DelayOrder& order, int64_t begin_ms, int tid) {
-  DelayFault& cause = faults_[order.id];
-  ++cause.count;
-  Fault& single = record_.singles.emplace_back();
-  single.set_kind(DELAY_THREADS);
-  single.mutable_trigger()->set_at_ms(std::max(begin_ms, cause.from_ms));
-  single.add_target()->set_node(program_.number() + 1);
-  single.set_by_ms(order.length_ms);
-  single.set_file(order.place.file);
-  single.set_place(static_cast<int64_t>(order.place.address));
-  if (order.ordinal > 1) single.set_ordinal(static_cast<int64_t>(order.ordinal));
-  tell_with_stack(tid, fmt::format("{} ms", order.length_ms));
-}
-
-void NodeDelays::on_busy(const BusyOrder& order) {
+void NodeDelays::on_hold(const Hold& hold, const HeldThread& held, VirtualTime at) {
   constexpr size_t kRecordedMax = 500;
-  ++faults_[order.id].count;
-  if (record_.of_busy.size() == kRecordedMax) record_.of_busy.pop_front();
-  Fault& single = record_.of_busy.emplace_back();
-  single.set_kind(BUSY);
-  single.mutable_trigger()->set_at_ms(programs_.plan_ms());
-  single.add_target()->set_node(program_.number() + 1);
-  single.set_by_us(order.length_us);
-  single.set_place(static_cast<int64_t>(order.place));
-  single.set_call(order.call);
-  single.set_ordinal(static_cast<int64_t>(order.ordinal));
+  DelayFault& cause = faults_[hold.id];
+  ++cause.count;
+  Fault single = fault_of(hold, program_.number() + 1);
+  single.mutable_trigger()->set_at_ms(std::max(held.ordered_ms, cause.from_ms));
+  if (record_.last.size() == kRecordedMax) record_.last.pop_front();
+  record_.last.push_back({std::move(single), at});
+  record_.longest_us = std::max(record_.longest_us, hold.length_us);
 
-  const std::string how = fmt::format("{} after {}()", delay_text(order.length_us), order.call);
-  if (faults_[order.id].is_single) return tell_with_stack(static_cast<int>(order.place), how);
-  // Thousands of stacks would take minutes.
-  programs_.say(program_.number(), fmt::format("thread {} stands still for {}", order.place, how),
+  const HoldPoint& point = hold.point;
+  const std::string how =
+      delay_text(hold.length_us) + (point.is_call() ? " after " + point.call + "()" : "");
+  // Most drawn delays are harmless, so their functions must not seem to be causes.
+  if (!cause.is_single || !has_few_singles() ||
+      (programs_.narrator == nullptr && !programs_.takes_stacks())) {
+    const std::string site =
+        fmt::format(" at {}+{:#x}", printable(point.site.file), point.site.address);
+    return programs_.say(
+        program_.number(),
+        fmt::format("thread {} stands still for {}{}", held.tid, how, point.is_call() ? "" : site),
+        TraceLine::kDrawnDelay);
+  }
+  Stack& stack = record_.stacks.emplace_back(stack_of(held.tid));
+  stack.state = fmt::format("delayed at {} ms", ms_text(at.time_since_epoch().count()));
+  const std::string where = to_string(own_frame(stack));
+  record_.sides.push_back({true, stack.thread, where, point.call, at, us(hold.length_us)});
+  programs_.say(
+      program_.number(),
+      fmt::format("{} stands still for {} in {}, while the others go on", stack.thread, how, where),
+      TraceLine::kDelay);
+}
+
+// A turn that begins in a runtime's scheduler is better told by its end.
+void NodeDelays::on_last_turn(int tid, VirtualTime at, bool has_ended) {
+  if (programs_.narrator == nullptr && !programs_.takes_stacks()) return;
+  if (!has_ended || own_frame(last_turn_).is_library) last_turn_ = stack_of(tid);
+  if (!has_ended) return;
+  last_turn_.state = "meanwhile";
+  const std::string where = to_string(own_frame(last_turn_));
+  record_.stacks.push_back(last_turn_);
+  record_.sides.push_back({.thread = last_turn_.thread, .where = where, .at = at});
+  programs_.say(program_.number(),
+                fmt::format("meanwhile, {} gets to {}", last_turn_.thread, where),
                 TraceLine::kDelay);
 }
 
-void NodeDelays::tell_with_stack(int tid, const std::string& how) {
-  const bool may_be_shown = programs_.takes_stacks() && record_.stacks.size() <= kShownDelaysMax;
-  if (programs_.narrator == nullptr && !may_be_shown) return;
-  Stack& stack =
-      record_.stacks.emplace_back(program_.machine().stack_of(tid, /*asks_runtime=*/may_be_shown));
+Stack NodeDelays::stack_of(int tid) const {
+  Stack stack = program_.machine().stack_of(tid, /*asks_runtime=*/programs_.takes_stacks());
   stack.machine = to_string(programs_.who(program_.number()));
-  stack.state =
-      fmt::format("delayed at {} ms", ms_text(programs_.now().time_since_epoch().count()));
-  programs_.say(program_.number(),
-                fmt::format("{} stands still for {} in {}, while the others go on", stack.thread,
-                            how, to_string(own_frame(stack))),
-                TraceLine::kDelay);
+  return stack;
 }
 
 }  // namespace tally::sim

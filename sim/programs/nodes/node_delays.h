@@ -10,14 +10,17 @@
 
 namespace tally::sim {
 
-// A story has the stacks of its delays if there are only so many.
-inline constexpr size_t kShownDelaysMax = 3;
-
 // The delays of all nodes.
 struct DelayRecord {
-  std::vector<Fault> singles;  // see RunRecord
-  std::deque<Fault> of_busy;   // only the last ones, because there can be millions
+  struct Made {
+    Fault single;  // see RunRecord::delay
+    VirtualTime at;
+  };
+  std::deque<Made> last;  // only these, because there can be millions
+  int64_t longest_us = 0;
+  // These two are only of single delays, if the run takes stacks.
   std::vector<Stack> stacks;
+  std::vector<RaceSide> sides;
 };
 
 class NodeDelays {
@@ -29,9 +32,9 @@ class NodeDelays {
   // Returns true if a thread can go on now.
   bool end(const Fault& fault);
   uint64_t count_of(const Fault& fault) const;
-  // See MachineOptions::on_delay.
-  void on_delay(const DelayOrder& order, int64_t begin_ms, int tid);
-  void on_busy(const BusyOrder& order);
+  // See MachineOptions for these two.
+  void on_hold(const Hold& hold, const HeldThread& held, VirtualTime at);
+  void on_last_turn(int tid, VirtualTime at, bool has_ended);
 
  private:
   struct DelayFault {
@@ -41,14 +44,16 @@ class NodeDelays {
   };
 
   void apply_loopback_faults();
-  // `how` continues "stands still for".
-  void tell_with_stack(int tid, const std::string& how);
+  bool begin_search(const Fault& fault);
+  bool has_few_singles() const;
+  Stack stack_of(int tid) const;
 
   Programs& programs_;
   Program& program_;
   DelayRecord& record_;
   std::map<int64_t, DelayFault> faults_;  // by their ids
   std::vector<Fault> loopback_faults_;
+  Stack last_turn_;  // where it has begun
 };
 
 }  // namespace tally::sim

@@ -20,8 +20,12 @@ ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t numb
     return !programs_.setup.is_spared(this->number()) &&
            steps_.on_program_step(programs_.now(), step);
   });
-  program_.on_delay([this](const auto&... delay) { delays_.on_delay(delay...); });
-  program_.on_busy([this](const BusyOrder& order) { delays_.on_busy(order); });
+  program_.on_hold([this](const Hold& hold, const HeldThread& held) {
+    delays_.on_hold(hold, held, to_virtual_time(held.at));
+  });
+  program_.on_last_turn([this](int tid, Time at, bool has_ended) {
+    delays_.on_last_turn(tid, to_virtual_time(at), has_ended);
+  });
 }
 
 void ProcessHost::narrate_name() const {

@@ -83,6 +83,7 @@ class ProcessHost : public Host {
   }
   bool has_node() const override { return program_.machine().is_running(); }
   bool is_spared(FaultKind kind) const override {
+    if (programs_.setup.server_count() == 0 && kind == CLOCK_JUMP) return false;
     return is_shielded_ || (programs_.setup.is_spared(number()) && !can_hit_test(kind));
   }
   bool can_wait_at_step() const override { return true; }

@@ -32,6 +32,36 @@ TestRole::TestRole(Programs& programs, NodeRecords& records, uint32_t number)
     if (crashes_.size() < kCountMax) crashes_.push_back(crash);
     return false;
   });
+  // A runtime cannot be asked in the middle of its exit.
+  program_.on_failed_end([this] {
+    if (programs_.takes_stacks()) keep_stacks(program_.machine().thread_stacks());
+  });
+}
+
+void TestRole::keep_stacks(std::vector<Stack> stacks) {
+  for (Stack& stack : stacks) stack.machine = to_string(programs_.who(number()));
+  std::ranges::stable_sort(stacks, {}, [](const Stack& one) { return own_frame(one).is_library; });
+  stacks_.try_emplace(programs_.now(), std::move(stacks));
+}
+
+std::vector<Stack> TestRole::stacks_at(VirtualTime at) const {
+  const auto kept = stacks_.lower_bound(at);
+  return kept == stacks_.end() || kept->first - at > kMoment ? std::vector<Stack>() : kept->second;
+}
+
+// In an experiment, random numbers must not change with the order of threads.
+void TestRole::set_seed(uint64_t seed) {
+  if (programs_.setup.server_count() > 0) ProcessHost::set_seed(seed);
+}
+
+void TestRole::begin_experiment() {
+  const RunSpec& spec = programs_.spec;
+  if (programs_.setup.server_count() > 0) return;
+  if (spec.redraw)
+    program_.machine().mix_threads(to_local_time(spec.redraw->from), spec.redraw->seed);
+  if (spec.second_hold)
+    program_.machine().hold_next_turn(to_local_time(spec.second_hold->at),
+                                      spec.second_hold->length);
 }
 
 void TestRole::create_node() {
@@ -57,6 +87,7 @@ void TestRole::run_node() {
   if (!began_at_) {
     began_at_ = printed_at_ = programs_.now();
     launch(program_.launch().start);
+    begin_experiment();
     program_.machine().close_input();
     return run_soon();
   }
@@ -68,6 +99,14 @@ void TestRole::read_log(std::string_view line) {
   printed_at_ = programs_.now();
   output_.add(printed_at_, without_colours(line));
   repeats_.on_line(printed_at_, program_.print_count(), line);
+  // A report takes longer with each test, and stacks can take a second.
+  constexpr uint64_t kLookedAtMax = 5000;
+  constexpr size_t kStacksMax = 8;
+  if (!programs_.takes_stacks() || ++line_count_ > kLookedAtMax || stacks_.size() >= kStacksMax)
+    return;
+  const size_t count = output_.report().failed.size();
+  if (std::exchange(failed_count_, count) < count)
+    program_.machine().look_after_turn([this] { keep_stacks(program_.machine().stacks()); });
 }
 
 VirtualTime TestRole::deadline() const {

@@ -2,6 +2,7 @@
 // time and pass. The host stays up before and after that.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -22,17 +23,22 @@ class TestRole final : public ProcessHost {
   void on_cluster_ready() override;
   bool has_reached(Goal goal) const override { return goal != Goal::kDone || is_judged_; }
   void heal() override;
+  void set_seed(uint64_t seed) override;
   bool has_process() const override { return true; }
 
   // True once it has ended, or has used up its time.
   bool is_judged() const { return is_judged_; }
   const TestRun& result() const { return result_; }
+  // Of all threads, when a test has failed at this time. Empty unless the run takes stacks.
+  std::vector<Stack> stacks_at(VirtualTime at) const;
 
  private:
   void create_node() override;
   void run_node() override;
   void read_log(std::string_view line) override;
 
+  void begin_experiment();
+  void keep_stacks(std::vector<Stack> stacks);
   // Call this each time that the program has run. Returns when it must be called at the latest.
   VirtualTime judge_if_over();
   VirtualTime deadline() const;
@@ -52,6 +58,9 @@ class TestRole final : public ProcessHost {
   VirtualTime printed_at_;
   bool is_judged_ = false;
   TestRun result_;
+  uint64_t line_count_ = 0;
+  size_t failed_count_ = 0;  // of tests, when the stacks were last taken
+  std::map<VirtualTime, std::vector<Stack>> stacks_;
 };
 
 }  // namespace tally::sim

@@ -164,7 +164,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
   Params draw(const Subject& subject, const Scenario& asked, uint64_t seed) const override {
     const bool is_lone_test = setup_->server_count() == 0;
     Params params = is_lone_test ? calm() : draw_for_servers(subject, asked, seed);
-    if (is_lone_test && asked.swarm()) draw_lone_test(subject, ParamDrawer(seed), params);
+    if (is_lone_test && asked.swarm()) draw_lone_test(subject, seed, params);
     fit_to_test(subject, *setup_, params);
     return params;
   }
@@ -276,6 +276,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
       return {"has aim, which needs the files of Tally", "aim"};
     }
     if (is_delay(fault.kind())) return delay_error(fault);
+    if (fault.kind() == CLOCK_JUMP && setup_->server_count() == 0) return {};
     if (const std::optional<uint32_t> test = setup_->test;
         test && !can_hit_test(fault.kind()) &&
         std::ranges::count(fault.target(), *test + 1, &Target::node) > 0) {

@@ -7,8 +7,9 @@
 #include <utility>
 
 #include "sim/plan/plan.h"
-#include "sim/programs/search/shrink_busy.h"
-#include "sim/programs/search/shrink_delays.h"
+#include "sim/programs/search/delay_plans.h"
+#include "sim/programs/search/experiments.h"
+#include "sim/programs/search/shrink_holds.h"
 #include "sim/programs/search/shrink_risks.h"
 #include "sim/programs/search/shrink_suspects.h"
 #include "sim/shrink/shrink_cuts.h"
@@ -153,20 +154,21 @@ class ProgramSteps {
   void run() {
     shrinker_.prepare = [](RunSpec& spec) { spec.record = true; };
     list_what_happened();
-    single_out_delays(shrinker_);
+    single_out(DELAY_THREADS);
     try_suspects();
     reduce_faults();
     share_boot();
     shrinker_.loosen_steps();
     reduce_operations();
-    single_out_busy(shrinker_);
-    single_out_delays(shrinker_);
+    single_out(BUSY);
+    single_out(DELAY_THREADS);
     end_early();
     reduce_to_minimum();
     tidy_up();
     change_boot();
     time_risks(shrinker_);
     reduce_to_minimum();
+    name_cause();
   }
 
  private:
@@ -199,6 +201,33 @@ class ProgramSteps {
   // ---- The steps
 
   int64_t timeout_ms() const { return best_.params.raft().election_timeout_ms(); }
+
+  int64_t single_hold_count() const { return std::ranges::count_if(best_.plan, is_single_hold); }
+
+  // A story shows the places of single holds, so they stay only if they are confirmed.
+  void single_out(FaultKind kind) {
+    const RunSpec before = best_;
+    if (!single_out_holds(shrinker_, kind)) return;
+    if (is_lone_test(best_)) move_hold_to_race(shrinker_);
+    if (Cause race = test_holds(shrinker_); race.is_found()) {
+      race_ = std::move(race);
+      confirmed_count_ = single_hold_count();
+    } else {
+      shrinker_.accept(before);
+    }
+  }
+
+  void name_cause() {
+    if (single_hold_count() > 0) {
+      if (single_hold_count() != confirmed_count_) race_ = test_holds(shrinker_);
+      if (race_.is_found()) find_sides(shrinker_, race_);
+      shrinker_.cause = race_;
+    } else if (std::ranges::any_of(best_.plan, holds_threads)) {
+      shrinker_.cause = Cause();
+    } else if (is_lone_test(best_)) {
+      shrinker_.cause = test_other_causes(shrinker_);
+    }
+  }
 
   void list_what_happened() {
     step_ = "record choices";
@@ -330,6 +359,8 @@ class ProgramSteps {
   const RunSpec& best_ = shrinker_.best();
   const RunResult& best_result_ = shrinker_.best_result();
   std::string_view& step_ = shrinker_.step;
+  Cause race_;
+  int64_t confirmed_count_ = 0;  // of the single holds of `race_`
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include "sim/plan/declared.h"
 #include "sim/plan/plan.h"
+#include "sim/programs/search/dealt_holds.h"
 #include "sim/world/run.h"
 
 namespace tally::sim {
@@ -46,12 +47,44 @@ void fit_to_calls(uint64_t call_count, Fault& busy) {
       std::clamp<int64_t>(static_cast<int64_t>(call_count / kDelayCountMin), 4, busy.count()));
 }
 
-// A throttled container stands still for 100 ms at a time, but seldom.
-void draw_lengths(const ParamDrawer& drawer, Fault& fault) {
-  if (fault.kind() == DELAY_THREADS) fault.set_by_ms(drawer.one_of("test.delay", {2, 10, 10, 50}));
-  if (fault.kind() != BUSY || !drawer.chance("test.throttled", 25)) return;
-  fault.set_by_us(16 * fault.by_us());
-  fault.set_count(16 * fault.count());
+// A test can only trust a sleep that is shorter than itself. Longer stalls would mostly find
+// timeouts that are good enough.
+int64_t longest_hold_ms(const TestRun& calm) {
+  return std::clamp<int64_t>(2 * calm.length / ms(1), 100, 2000);
+}
+
+void fit_delays(const ParamDrawer& drawer, const TestRun* calm, uint64_t seed, Fault& fault) {
+  if (fault.kind() == DELAY_THREADS) {
+    const uint64_t place = seed % (uint64_t{1} << 62);
+    fault.set_place(static_cast<int64_t>(place));
+    fault.set_by_ms(calm != nullptr && is_dealt(calm->passes, place)
+                        ? longest_hold_ms(*calm)
+                        : drawer.one_of("test.delay", {2, 10, 10, 50}));
+  }
+  if (fault.kind() != BUSY) return;
+  // A throttled container stands still for 100 ms at a time, but seldom.
+  if (drawer.chance("test.throttled", 25)) {
+    fault.set_by_us(16 * fault.by_us());
+    fault.set_count(16 * fault.count());
+  }
+  if (calm != nullptr) fit_to_calls(calm->call_count, fault);
+}
+
+// A machine starts at midnight. The test begins at any time of the next days instead, and in some
+// seeds so that a second or a day ends under it.
+Fault wall_clock_for(const ParamDrawer& drawer, const TestRun& calm) {
+  constexpr int64_t kDayMs = 86'400'000;
+  const int64_t grain_ms =
+      drawer.one_of("clock.grain", {1, 1, 1, 1, 1, 1, 1000, 1000, 3'600'000, kDayMs});
+  const int64_t any_ms = drawer.between("clock.time", 2 * kDayMs, 10 * kDayMs);
+  const int64_t early_ms =
+      drawer.between("clock.early", 0, std::min(calm.length / ms(1), kDayMs / 24));
+  Fault fault;
+  fault.set_kind(CLOCK_JUMP);
+  fault.mutable_trigger()->set_at_ms(0);
+  fault.add_target()->set_node(1);
+  fault.set_by_ms(any_ms / grain_ms * grain_ms - early_ms);
+  return fault;
 }
 
 }  // namespace
@@ -64,7 +97,7 @@ void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& para
   constexpr Duration kDelayPerCall = us(250);
   if (setup.server_count() == 0 || params.faults().busy() > 0)
     window += window + kDelayPerCall * static_cast<int64_t>(subject.calm_test->call_count);
-  if (setup.server_count() == 0) window += ms(2000);  // for the delays of fit_to_calls()
+  if (setup.server_count() == 0) window += ms(2000 + 3 * longest_hold_ms(*subject.calm_test));
   const int64_t window_ms = std::min(window, 2 * kTestTimeMax) / ms(1) + 1;
   params.set_duration_ms(setup.calm_start(params) / ms(1) + window_ms +
                          params.faults().calm_end_ms());
@@ -73,7 +106,8 @@ void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& para
   faults.set_interval_ms(std::min(faults.interval_ms(), window_ms / 3 + 1));
 }
 
-void draw_lone_test(const Subject& subject, const ParamDrawer& drawer, Params& params) {
+void draw_lone_test(const Subject& subject, uint64_t seed, Params& params) {
+  const ParamDrawer drawer(seed);
   Params::Faults& faults = *params.mutable_faults();
   faults.set_interval_ms(1);  // 0 would switch all faults off
   const auto switch_on = [&](FaultKind kind) {
@@ -82,10 +116,12 @@ void draw_lone_test(const Subject& subject, const ParamDrawer& drawer, Params& p
     return true;
   };
   const bool uses_loopback = subject.calm_test && subject.calm_test->uses_loopback;
-  const bool is_busy = drawer.chance("test.busy", 50) && switch_on(BUSY);
+  // The dealt holds repeat after a power of two, so this period spares none of them.
+  const bool has_threads = subject.calm_test && !subject.calm_test->passes.all.empty();
+  const bool is_busy = (seed % 5 == 0 || !has_threads) && switch_on(BUSY);
   const bool is_slow =
-      uses_loopback && drawer.chance("test.loopback", 40) && switch_on(SLOW_LOOPBACK);
-  if (is_busy || is_slow) return;
+      uses_loopback && drawer.chance("test.loopback", 30) && switch_on(SLOW_LOOPBACK);
+  if (is_busy || (is_slow && drawer.chance("test.only_loopback", 50))) return;
   for (const FaultKind kind : {DELAY_THREADS, BUSY, SLOW_LOOPBACK}) {
     if (switch_on(kind)) return;
   }
@@ -96,14 +132,16 @@ void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setu
   for (Fault& fault : plan) {
     const ParamDrawer drawer(draw(seed, static_cast<uint64_t>(fault.id())));
     if (setup.server_count() == 0) {
-      draw_lengths(drawer, fault);
-      if (fault.kind() == BUSY && subject.calm_test)
-        fit_to_calls(subject.calm_test->call_count, fault);
+      fit_delays(drawer, subject.calm_test.get(), seed, fault);
     } else {
       aim_at_servers(drawer, setup, fault);
     }
   }
   if (setup.test || !setup.templates.empty()) begin_early(params, plan);
+  if (setup.server_count() == 0 && subject.calm_test && setup.faults.contains(CLOCK_JUMP)) {
+    plan.push_back(wall_clock_for(ParamDrawer(seed), *subject.calm_test));
+    plan.back().set_id(std::ssize(plan));
+  }
 }
 
 }  // namespace tally::sim

@@ -17,7 +17,7 @@ inline constexpr Duration kTestTimeMax = std::chrono::hours(1);
 // Sets how long faults go on, and how often they come.
 void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& params);
 // Switches on the faults of a test without servers.
-void draw_lone_test(const Subject& subject, const ParamDrawer& drawer, Params& params);
+void draw_lone_test(const Subject& subject, uint64_t seed, Params& params);
 // Lets the faults meet the test, but spares it those that only servers must survive.
 void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setup,
                  const Params& params, std::vector<Fault>& plan);

@@ -71,7 +71,6 @@ class LogRater {
 std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
                                    const std::function<bool(const TraceLine&)>& is_involved) {
   constexpr int kRequestLinesMax = 16;
-  constexpr int kDelayLinesMax = 4;
   constexpr size_t kEndingCount = 6;
   const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
   const bool blames_requests = std::ranges::any_of(lines, is_involved);
@@ -80,17 +79,16 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
   bool is_calm = has_faults || blames_requests;
   LogRater logs;
   std::vector<Interest> interests;
-  auto delays_left = std::ranges::count(lines, TraceLine::kDelay, &TraceLine::kind);
   for (const TraceLine& line : lines) {
     if (line.is_fault()) logs.on_fault();
     if (is_program_start(line)) logs.on_start(line);
     if (has_faults ? line.is_fault() : is_request_line(line)) is_calm = false;
     const bool is_last = !blames_requests && interests.size() + kEndingCount >= lines.size();
     Interest& interest = interests.emplace_back(Interest::kNone);
-    if (line.is_fault() || line.who.kind == Who::kPhase || is_involved(line) || is_last) {
+    if (line.kind == TraceLine::kDrawnDelay) continue;
+    if (line.is_fault() || line.who.kind == Who::kPhase || line.kind == TraceLine::kDelay ||
+        is_involved(line) || is_last) {
       interest = Interest::kEssential;
-    } else if (line.kind == TraceLine::kDelay) {
-      if (--delays_left < kDelayLinesMax) interest = Interest::kEssential;
     } else if (is_request_line(line)) {
       if (has_few_requests) interest = Interest::kEssential;
     } else if (line.is_log()) {

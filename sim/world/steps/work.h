@@ -37,6 +37,7 @@ struct Work {
   StepTable steps;
   // The places at which threads were seen to synchronise, and how often one was delayed there.
   std::map<std::string, uint64_t> places;
+  uint64_t longest_delay_us = 0;  // of a thread
 };
 
 }  // namespace tally::sim

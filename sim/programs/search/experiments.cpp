@@ -1,0 +1,184 @@
+#include "sim/programs/search/experiments.h"
+
+#include <algorithm>
+
+#include "core/draw.h"
+#include "sim/plan/plan.h"
+#include "sim/programs/search/delay_plans.h"
+#include "sim/programs/search/shrink_holds.h"
+
+namespace tally::sim {
+namespace {
+
+// Makes the run with this number out of the best one.
+using Variation = std::function<void(RunSpec&, uint64_t bits)>;
+
+// It depends on no real time, so that the outcome is the same on every computer.
+int run_count_for(const Shrinker& shrinker) {
+  constexpr uint64_t kCheapCallsMax = 5000;
+  const std::optional<TestRun>& test = shrinker.best_result().test;
+  return is_lone_test(shrinker.best()) && test && test->call_count <= kCheapCallsMax ? 40 : 16;
+}
+
+// Returns `kind` with its rates if the runs confirm it. Both sides get the same draws.
+Cause compare(Shrinker& shrinker, Cause::Kind kind, const Variation& with,
+              const Variation& without) {
+  constexpr int kBatchCount = 8;
+  shrinker.step = "confirm the cause";
+  const int count = run_count_for(shrinker);
+  const auto failures_in = [&](const Variation& vary, int first) {
+    std::vector<RunSpec> specs(kBatchCount, shrinker.best());
+    for (auto number = static_cast<uint64_t>(first); RunSpec & spec : specs)
+      vary(spec, draw(spec.seed, ++number));
+    return shrinker.count_failing_alike(specs);
+  };
+  Cause cause{.kind = kind, .run_count = count};
+  for (int done = 0; done < count; done += kBatchCount) {
+    const std::optional<int> failures = failures_in(with, done);
+    if (!failures) return {};
+    cause.with_count += *failures;
+    if (!confirms(count, cause.with_count + count - done - kBatchCount, 0)) return {};
+  }
+  for (int done = 0; done < count; done += kBatchCount) {
+    const std::optional<int> failures = failures_in(without, done);
+    if (!failures || !confirms(count, cause.with_count, cause.without_count += *failures))
+      return {};
+  }
+  return cause;
+}
+
+std::optional<VirtualTime> begin_of(const RunResult& result, const Fault& hold) {
+  for (int i = 0; i < result.record.delay_size(); ++i) {
+    if (result.record.delay(i).id() == hold.id())
+      return VirtualTime(Duration(result.record.delay_at_ns(i)));
+  }
+  return std::nullopt;
+}
+
+void leave_out(RunSpec& spec, const Fault& fault) {
+  std::erase_if(spec.plan, [&](const Fault& one) { return one.id() == fault.id(); });
+}
+
+// A cause works at any greater length, but a bystander only lines two timers up.
+Cause test_hold(Shrinker& shrinker, const Fault& hold) {
+  const std::optional<VirtualTime> begin = begin_of(shrinker.best_result(), hold);
+  if (!begin) return {};
+  const VirtualTime from = *begin + Duration(1);
+  const auto length_us = static_cast<uint64_t>(delay_us_of(hold));
+  return compare(
+      shrinker, Cause::kRace,
+      [&](RunSpec& spec, uint64_t bits) {
+        spec.redraw = {from, bits};
+        with_length(hold.id(),
+                    static_cast<int64_t>(length_us + scale(bits, length_us / 2 + 1)))(spec);
+      },
+      [&](RunSpec& spec, uint64_t bits) {
+        spec.redraw = {from, bits};
+        leave_out(spec, hold);
+      });
+}
+
+// In a random order, the other side may come later.
+void lengthen(Shrinker& shrinker, const Fault& hold) {
+  constexpr int64_t kLengthUsMin = 8000;
+  if (is_lone_test(shrinker.best()))
+    shrinker.accept_change(with_length(hold.id(), std::max(kLengthUsMin, 2 * delay_us_of(hold))));
+}
+
+std::vector<Fault> single_holds(const RunSpec& spec) {
+  std::vector<Fault> all;
+  std::ranges::copy_if(spec.plan, std::back_inserter(all), is_single_hold);
+  return all;
+}
+
+std::vector<RaceSide> sides_of_best(Shrinker& shrinker) {
+  RunSpec spec = shrinker.best();
+  spec.takes_stacks = true;
+  const std::optional<RunResult> result = shrinker.try_out(spec);
+  return result && shrinker.fails_alike(*result) ? result->sides : std::vector<RaceSide>();
+}
+
+// If that turn is the other side of the race, the long hold is harmless once the turn waits too.
+bool is_other_side(Shrinker& shrinker, RunSpec spec, const RaceSide& side, Duration long_hold) {
+  constexpr Duration kRounding{10};  // between the clocks of the machine and of the world
+  spec.second_hold = {side.at - kRounding, 2 * long_hold};
+  const std::optional<RunResult> result = shrinker.try_out(spec);
+  return result && !result->is_unsupported() && !shrinker.fails_alike(*result);
+}
+
+}  // namespace
+
+// The suspect must spoil half of the runs that pass without it, and that must be no chance: by
+// Fisher's exact test, less than 1 in 200 divisions of all failures are as uneven.
+bool confirms(int count, int with, int without) {
+  if (2 * (count - with) > count - without) return false;
+  const auto choose = [](int all, int some) {
+    double ways = 1;
+    for (int i = 0; i < some; ++i) ways = ways * (all - i) / (i + 1);
+    return ways;
+  };
+  const int failures = with + without;
+  double uneven = 0;
+  for (int share = with; share <= std::min(count, failures); ++share)
+    uneven += choose(count, share) * choose(count, failures - share);
+  return 200 * uneven < choose(2 * count, failures);
+}
+
+Cause test_holds(Shrinker& shrinker) {
+  if (std::ssize(single_holds(shrinker.best())) > kShownHoldsMax) return {};
+  for (const Fault& hold : single_holds(shrinker.best())) lengthen(shrinker, hold);
+  Cause weakest;
+  for (const Fault& hold : single_holds(shrinker.best())) {
+    const Cause cause = test_hold(shrinker, hold);
+    if (!cause.is_found()) return {};
+    const auto effect = [](const Cause& one) { return one.with_count - one.without_count; };
+    if (!weakest.is_found() || effect(cause) < effect(weakest)) weakest = cause;
+  }
+  return weakest;
+}
+
+void find_sides(Shrinker& shrinker, Cause& race) {
+  const RunSpec confirmed = shrinker.best();
+  const std::vector<Fault> holds = single_holds(confirmed);
+  if (is_lone_test(confirmed)) shorten_hold(shrinker);
+  race.sides = sides_of_best(shrinker);
+  const auto other_side = [&] { return std::ranges::find(race.sides, false, &RaceSide::is_held); };
+  if (other_side() == race.sides.end() ||
+      (holds.size() == 1 &&
+       is_other_side(shrinker, confirmed, *other_side(), us(delay_us_of(holds[0])))))
+    return;
+  // Any run of the story would tell of that turn. So the holds must end when no turn begins.
+  for (int64_t more_us = 0; more_us < 1000 && other_side() != race.sides.end(); more_us += 131) {
+    RunSpec longer = confirmed;
+    for (const Fault& hold : holds) with_length(hold.id(), delay_us_of(hold) + more_us)(longer);
+    if (shrinker.accept(longer)) race.sides = sides_of_best(shrinker);
+  }
+  std::erase_if(race.sides, [](const RaceSide& one) { return !one.is_held; });
+}
+
+Cause test_other_causes(Shrinker& shrinker) {
+  const std::vector<Fault>& plan = shrinker.best().plan;
+  const auto mix = [](RunSpec& spec, uint64_t bits) { spec.redraw = {VirtualTime(), bits}; };
+  if (plan.empty()) {
+    return compare(shrinker, Cause::kRandomNumbers, mix, [&](RunSpec& spec, uint64_t bits) {
+      mix(spec, bits);
+      spec.seed = bits;
+    });
+  }
+  if (plan.size() > 1) return {};
+  const Fault fault = plan[0];
+  Cause cause = compare(
+      shrinker, fault.kind() == CLOCK_JUMP ? Cause::kClock : Cause::kNetwork,
+      [&](RunSpec& spec, uint64_t bits) {
+        mix(spec, bits);
+        if (fault.has_place()) spec.plan[0].set_place(static_cast<int64_t>(bits >> 1));
+      },
+      [&](RunSpec& spec, uint64_t bits) {
+        mix(spec, bits);
+        spec.plan.clear();
+      });
+  cause.fault = fault;
+  return cause;
+}
+
+}  // namespace tally::sim

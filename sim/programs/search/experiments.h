@@ -1,0 +1,28 @@
+// Experiments that tell the cause of a failure from an accident.
+//
+// Shrinking leaves a delay if this one run needs it. But any delay changes the order of all later
+// turns, so it may be a bystander. A cause also makes other runs fail, in which everything after it
+// is drawn anew, and which pass without it.
+#pragma once
+
+#include "sim/shrink/shrinker.h"
+
+namespace tally::sim {
+
+inline bool is_lone_test(const RunSpec& spec) {
+  return spec.subject.has_test && spec.params.nodes() == 1;
+}
+
+// Returns a race if each single hold of the best run is confirmed, and else no cause.
+// REQUIRES: the shrinker's runs are recorded, and the best one has single holds.
+Cause test_holds(Shrinker& shrinker);
+// Adds the sides to such a race. A test's hold is shortened, if that shows the other side.
+void find_sides(Shrinker& shrinker, Cause& race);
+// For a test without servers whose best run holds no thread: varies its clock, its loopback
+// network or its random numbers, each alone.
+Cause test_other_causes(Shrinker& shrinker);
+
+// Returns true if so many failures of `count` runs each, with and without a suspect, confirm it.
+bool confirms(int count, int with, int without);
+
+}  // namespace tally::sim

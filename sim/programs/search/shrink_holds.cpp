@@ -1,0 +1,262 @@
+#include "sim/programs/search/shrink_holds.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "sim/plan/plan.h"
+#include "sim/programs/search/delay_plans.h"
+#include "sim/programs/search/shrink_suspects.h"
+
+namespace tally::sim {
+namespace {
+
+using Change = Shrinker::Change;
+using Faults = std::vector<Fault>;
+
+// Returns the least number up to `most` for which `works`, if it works from some number on.
+int64_t least_that(int64_t fails, int64_t most, const std::function<bool(int64_t)>& works) {
+  while (most - fails > 1) {
+    const int64_t middle = fails + (most - fails) / 2;
+    (works(middle) ? most : fails) = middle;
+  }
+  return most;
+}
+
+// Without an early hold, threads may meet at other times for the rest of the run. Only the last
+// holds can be removed for certain, so that is where this begins.
+class HoldShrinker {
+ public:
+  HoldShrinker(Shrinker& shrinker, Fault search)
+      : shrinker_(shrinker), search_(std::move(search)), rest_(shrinker.best().plan) {
+    std::erase_if(rest_, [&](const Fault& one) { return one.id() == search_.id(); });
+  }
+
+  bool run() {
+    if (shrinker_.accept_change(with({}))) return false;
+    do {
+      const RunSpec before = shrinker_.best();
+      if (try_last_holds()) return true;
+      shrinker_.accept(before);
+    } while (try_fewer_holds());
+    return false;
+  }
+
+ private:
+  static constexpr size_t kFewCount = 8;
+
+  struct Made {
+    Fault single;
+    int64_t at_ms;
+  };
+
+  Change with(const Faults& holds) const {
+    return [rest = rest_, holds](RunSpec& spec) {
+      spec.plan = rest;
+      int64_t id = rest.empty() ? 0 : std::ranges::max(rest, {}, &Fault::id).id();
+      for (const Fault& one : holds) spec.plan.emplace_back(one).set_id(++id);
+    };
+  }
+
+  // Those of the best run that have begun before its failure.
+  std::vector<Made> made() const {
+    const RunResult& result = shrinker_.best_result();
+    std::vector<Made> all;
+    for (int i = 0; i < result.record.delay_size(); ++i) {
+      const int64_t at_ms = (result.record.delay_at_ns(i) - result.test_begin.count()) / kMillion;
+      if (result.record.delay(i).id() == search_.id() && at_ms <= failed_at_ms(result))
+        all.push_back({result.record.delay(i), at_ms});
+    }
+    return all;
+  }
+
+  Faults singles() const {
+    Faults all;
+    for (const Made& one : made()) all.push_back(one.single);
+    return all;
+  }
+
+  bool try_last_holds() {
+    if (search_.kind() == BUSY) end_with_decisive_hold();
+    Faults left = singles();
+    if (left.empty()) return false;
+    // Most races show at once.
+    if (try_alone(left, /*may_move=*/false)) return true;
+    if (shrinker_.accept_change(with(left))) {
+      halve(left);
+      // A hold that only keeps another one in its place must not get into the story.
+      if (left.size() == 1 || try_alone(left, /*may_move=*/true)) return true;
+      return left.size() <= kFewCount;
+    }
+    return try_alone(left, /*may_move=*/true);
+  }
+
+  // A busy computer may make more holds than the record has.
+  void end_with_decisive_hold() {
+    const std::vector<Made> all = made();
+    if (all.size() <= kFewCount) return;
+    const int64_t begin_ms = search_.trigger().at_ms();
+    least_that(0, all.back().at_ms + 1 - begin_ms, [&](int64_t duration_ms) {
+      return shrinker_.accept_change([&](RunSpec& spec) {
+        for (Fault& one : spec.plan) {
+          if (one.id() == search_.id()) one.set_duration_ms(duration_ms);
+        }
+      });
+    });
+  }
+
+  void halve(Faults& left) {
+    for (size_t parts = 2; parts <= kFewCount && left.size() > 1;) {
+      std::vector<Faults> rests(std::min(parts, left.size()));
+      std::vector<Change> changes;
+      for (size_t part = 0; part < rests.size(); ++part) {
+        for (size_t i = 0; i < left.size(); ++i) {
+          if (i * rests.size() / left.size() != part) rests[part].push_back(left[i]);
+        }
+        changes.push_back(with(rests[part]));
+      }
+      const std::optional<size_t> kept = shrinker_.accept_first(changes);
+      if (kept) left = rests[*kept];
+      parts = kept ? std::max<size_t>(2, parts / 2) : 2 * parts;
+    }
+  }
+
+  // The last few, and those before them that are longer than all later ones.
+  static Faults suspects_among(const Faults& all) {
+    constexpr size_t kLastCount = 3;
+    Faults suspects;
+    int64_t longest_us = 0;
+    for (auto one = all.rbegin(); one != all.rend() && suspects.size() < 2 * kLastCount; ++one) {
+      if (suspects.size() < kLastCount || delay_us_of(*one) > longest_us) suspects.push_back(*one);
+      longest_us = std::max(longest_us, delay_us_of(*one));
+    }
+    return suspects;
+  }
+
+  // Without the other holds, the threads meet at other times. So with `may_move`, this tries longer
+  // holds at the passes nearby.
+  bool try_alone(const Faults& all, bool may_move) {
+    const Faults suspects = suspects_among(all);
+    std::vector<Change> changes;
+    for (const Fault& one : suspects) changes.push_back(with({one}));
+    for (int64_t attempt = 0; may_move && attempt < 16; ++attempt) {
+      for (size_t age = 0; age < suspects.size() && attempt < 16 >> age; ++age)
+        changes.push_back(with_hold_near(suspects[age], attempt));
+    }
+    return shrinker_.accept_first(changes).has_value();
+  }
+
+  Change with_hold_near(Fault one, int64_t attempt) const {
+    constexpr int64_t kOwnPassCount = 11;
+    const auto zigzag = [](int64_t step) { return step % 2 == 0 ? step / 2 : -(step + 1) / 2; };
+    set_length(
+        one, 2 * (one.has_call() ? std::max(delay_us_of(one), search_.by_us()) : delay_us_of(one)));
+    const int64_t at_ms = one.trigger().at_ms();
+    int64_t margin_ms = 0;
+    if (at_ms > search_.trigger().at_ms()) {  // its passes count from shortly before
+      margin_ms = shrinker_.best().params.raft().election_timeout_ms() / 4;
+      one.mutable_trigger()->set_at_ms(std::max<int64_t>(0, at_ms - margin_ms));
+      one.set_ordinal(attempt + 1);
+    } else if (one.has_call() && attempt >= kOwnPassCount) {
+      // In Go and in pools, another thread may now get that work.
+      one.set_place(one.place() + zigzag(attempt - kOwnPassCount + 1));
+    } else {
+      one.set_ordinal(std::max<int64_t>(1, one.ordinal()) + zigzag(attempt));
+    }
+    return [margin_ms, replace = with({one})](RunSpec& spec) {
+      replace(spec);
+      spec.params.set_duration_ms(spec.params.duration_ms() + margin_ms);
+    };
+  }
+
+  // Looks for the same failure on a computer that is less busy.
+  bool try_fewer_holds() {
+    constexpr int64_t kAttemptCount = 24;
+    if (search_.kind() != BUSY || search_.count() > 1'000'000) return false;
+    std::vector<Change> changes;
+    for (int64_t place = 0; place < kAttemptCount; ++place) {
+      Fault calmer = search_;
+      calmer.set_count(4 * search_.count());
+      calmer.set_place(place);
+      changes.push_back(with({calmer}));
+    }
+    if (!shrinker_.accept_first(changes)) return false;
+    search_ = shrinker_.best().plan.back();
+    return true;
+  }
+
+  Shrinker& shrinker_;
+  Fault search_;
+  Faults rest_;  // of the plan
+};
+
+std::optional<Fault> only_hold(const RunSpec& spec) {
+  if (std::ranges::count_if(spec.plan, holds_threads) != 1) return std::nullopt;
+  const Fault& hold = *std::ranges::find_if(spec.plan, holds_threads);
+  return is_single_hold(hold) ? std::optional(hold) : std::nullopt;
+}
+
+// Returns the passes that the held thread would make next, as holds in place of `held`.
+Faults later_passes(const Passes& passes, const Fault& held, bool may_be_calls) {
+  const Hold hold = hold_of(held);
+  auto pass = std::ranges::find_if(passes.all, [&](const Passes::Pass& one) {
+    return one.ordinal == hold.ordinal && passes.points[one.point].where == hold.point;
+  });
+  Faults all;
+  if (pass == passes.all.end() || held.trigger().at_ms() > 0) return all;
+  for (const int tid = pass->tid; ++pass != passes.all.end();) {
+    const HoldPoint& point = passes.points[pass->point].where;
+    if (pass->tid != tid || (point.is_call() && !may_be_calls)) continue;
+    all.push_back(fault_of({hold.id, point, pass->ordinal, hold.length_us}, held.target(0).node()));
+    *all.back().mutable_trigger() = held.trigger();
+  }
+  return all;
+}
+
+}  // namespace
+
+Change with_length(int64_t id, int64_t length_us) {
+  return
+      [=](RunSpec& spec) { set_length(*std::ranges::find(spec.plan, id, &Fault::id), length_us); };
+}
+
+bool single_out_holds(Shrinker& shrinker, FaultKind kind) {
+  const Faults& plan = shrinker.best().plan;
+  const auto search = std::ranges::find_if(
+      plan, [&](const Fault& one) { return one.kind() == kind && draws_holds(one); });
+  if (search == plan.end()) return false;
+  shrinker.step = "single delays";
+  return HoldShrinker(shrinker, *search).run();
+}
+
+void move_hold_to_race(Shrinker& shrinker) {
+  const std::optional<Fault> held = only_hold(shrinker.best());
+  if (!held) return;
+  shrinker.step = "move the delay";
+  RunSpec without = shrinker.best();
+  std::erase_if(without.plan, holds_threads);
+  const RunResult* free_run = shrinker.result_of(without);
+  if (free_run == nullptr || !free_run->test) return;
+  const Faults later =
+      later_passes(free_run->test->passes, *held, without.subject.faults.contains(BUSY));
+  const auto is_too_late = [&](int64_t position) {
+    RunSpec moved = without;
+    moved.plan.push_back(later[static_cast<size_t>(position)]);
+    return !shrinker.accept(moved);
+  };
+  // The race is usually near, and a later one of the same kind would not be a better story.
+  int64_t works = -1;
+  int64_t end = 0;
+  for (; end < std::ssize(later) && !is_too_late(end); end = 2 * end + 1) works = end;
+  least_that(works, std::min(end, std::ssize(later)), is_too_late);
+}
+
+void shorten_hold(Shrinker& shrinker) {
+  const std::optional<Fault> held = only_hold(shrinker.best());
+  if (!held) return;
+  shrinker.step = "shorten the delay";
+  least_that(0, delay_us_of(*held), [&](int64_t length_us) {
+    return shrinker.accept_change(with_length(held->id(), length_us));
+  });
+}
+
+}  // namespace tally::sim

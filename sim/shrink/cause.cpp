@@ -1,0 +1,72 @@
+#include "sim/shrink/cause.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/check.h"
+#include "core/text.h"
+#include "sim/plan/plan.h"
+
+namespace tally::sim {
+namespace {
+
+// A machine starts at midnight.
+std::string time_of_day_text(int64_t jump_ms) {
+  constexpr int64_t kDayMs = 86'400'000;
+  const int64_t ms = (jump_ms % kDayMs + kDayMs) % kDayMs;
+  return fmt::format("{:02}:{:02}:{:02}.{:03} UTC", ms / 3'600'000, ms / 60'000 % 60,
+                     ms / 1000 % 60, ms % 1000);
+}
+
+}  // namespace
+
+std::string_view label_of(const Cause& cause) {
+  constexpr std::string_view kLabels[] = {"", "RACE", "CLOCK", "NETWORK", "RANDOM"};
+  CHECK(cause.is_found());
+  return kLabels[cause.kind];
+}
+
+std::string cause_sentence(const Cause& cause, bool is_test) {
+  const auto rates = [&](std::string_view with, std::string_view without) {
+    return fmt::format("{} in {} of {} runs {}, and in {} of {} {}",
+                       is_test ? "the test fails" : "the failure comes", cause.with_count,
+                       cause.run_count, with, cause.without_count, cause.run_count, without);
+  };
+  switch (cause.kind) {
+    case Cause::kRace:
+      return std::ranges::count(cause.sides, true, &RaceSide::is_held) > 1
+                 ? rates("with these delays", "without one of them")
+                 : rates("with this delay", "without it");
+    case Cause::kClock:
+      return rates("with its wall clock set to " + time_of_day_text(cause.fault.by_ms()),
+                   "at another time");
+    case Cause::kNetwork:
+      return rates("with loopback traffic up to " + delay_text(cause.fault.by_us()) + " late",
+                   "without that");
+    case Cause::kRandomNumbers:
+      return rates("with this seed's random numbers and order of files, in any order of threads",
+                   "with others");
+    case Cause::kNotFound: break;
+  }
+  return "the cause was not found, because no experiment has confirmed one";
+}
+
+std::string sides_text(const Cause& cause) {
+  std::vector<std::string> heads;
+  size_t width = 0;
+  for (const RaceSide& side : cause.sides) {
+    heads.push_back(printable(side.is_held ? fmt::format("{} waits here for {}", side.thread,
+                                                         delay_text(side.length / us(1)))
+                                           : fmt::format("meanwhile, {} gets here", side.thread)));
+    width = std::max(width, heads.back().size());
+  }
+  std::string text;
+  for (size_t i = 0; const RaceSide& side : cause.sides) {
+    text += fmt::format("  {:<{}}   {}{}\n", heads[i++], width, printable(side.where),
+                        side.call.empty() ? "" : ", after " + side.call + "()");
+  }
+  return text;
+}
+
+}  // namespace tally::sim

@@ -1,0 +1,44 @@
+// The points at which threads of real programs can be held, and the passes that they make there.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace tally::sim {
+
+struct CodePlace {
+  std::string file;  // without its folder
+  uint64_t address = 0;
+
+  auto operator<=>(const CodePlace&) const = default;
+};
+
+// A site, where all threads count together, or the return of one thread from a system call.
+struct HoldPoint {
+  CodePlace site = {};
+  std::string call = {};
+  int tid = 0;
+
+  bool is_call() const { return !call.empty(); }
+  auto operator<=>(const HoldPoint&) const = default;
+};
+
+// What the threads of a machine have passed while they were not alone.
+struct Passes {
+  struct Point {
+    HoldPoint where;
+    bool is_likely = false;  // a site in the program's own code, on the side where races are
+  };
+  struct Pass {
+    uint32_t point = 0;    // a position in `points`
+    uint32_t ordinal = 0;  // from 1 on, at that point
+    int tid = 0;
+  };
+
+  std::vector<Point> points;
+  std::vector<Pass> all;  // in their order; hot points have only their first ones
+};
+
+}  // namespace tally::sim
