@@ -96,7 +96,7 @@ function drawThreads() {
     const end = Math.max(xOf(at + length), x + 3);
     box(left, top + ROW - 3, width, 1, colour("line"), null, 0);
     box(x, top + 2, end - x, ROW - 7, colour(length ? "fault" : "bad"), null, 0);
-    const text = `${length ? "waits in" : "gets to"} ${where}`;
+    const text = where ? `${length ? "waits in" : "gets to"} ${where}` : "gets ahead";
     const size = pen.measureText(text).width;
     const beside = end + 6 + size < width ? end + 6 : Math.max(x - 6 - size, left + 4);
     pen.fillStyle = colour("soft");

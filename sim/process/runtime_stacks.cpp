@@ -85,17 +85,23 @@ std::vector<Stack> python_stacks(Kernel& kernel, int tid, bool wants_all) {
 }  // namespace
 
 std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wants_all) {
-  const auto prints_stacks = [&](const Module& one) {
-    return (wants_all && one.binary->go() != nullptr) || one.binary->name() == "libjvm.so";
-  };
+  const auto is_go = [](const Module& one) { return one.binary->go() != nullptr; };
+  const auto is_jvm = [](const Module& one) { return one.binary->name() == "libjvm.so"; };
   const auto is_python = [](const Module& one) {
     return one.binary->name().starts_with("python") || one.binary->name().starts_with("libpython");
   };
   const std::vector<Module> modules = modules_of(kernel, *thread.task);
   if (kernel.policies().asks_python_for_stacks && std::ranges::any_of(modules, is_python))
     return python_stacks(kernel, thread.tid, wants_all);
-  if (std::ranges::none_of(modules, prints_stacks)) return {};
+  const bool is_java = std::ranges::any_of(modules, is_jvm);
+  if (!is_java && !(wants_all && std::ranges::any_of(modules, is_go))) return {};
+  // A JVM gets a head start for its own threads, or a test could end before it has answered.
   const auto quit = [&] {
+    for (const auto& one : kernel.threads()) {
+      if (!kernel.options.has_plain_order || !is_java || !one->task || one->wait) continue;
+      one->busy_until_ns = kernel.now_ns() + 1'000'000;
+      kernel.queues.note_change(*one);
+    }
     queue_signal(kernel, *thread.process, nullptr, signal_info(SIGQUIT, SI_USER, 1));
   };
   return printed_stacks(output_after(kernel, quit), wants_all ? 0 : thread.tid);

@@ -287,6 +287,7 @@ void ProcessCluster::count_work() {
     for (const Passes::Point& point : calm->passes.points) {
       if (!point.where.is_call()) add_site(point.where.site, 0);
     }
+    for (const uint64_t address : calm->passes.generated) add_site({kGeneratedFile, address}, 0);
   }
   run_.result.work.longest_delay_us = static_cast<uint64_t>(nodes_.records.delays.longest_us);
 }

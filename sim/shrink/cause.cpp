@@ -40,7 +40,7 @@ std::string cause_sentence(const Cause& cause, bool is_test) {
                  : rates("with this delay", "without it");
     case Cause::kClock:
       return rates("with its wall clock set to " + time_of_day_text(cause.fault.by_ms()),
-                   "at another time");
+                   "at other times");
     case Cause::kNetwork:
       return rates("with loopback traffic up to " + delay_text(cause.fault.by_us()) + " late",
                    "without that");
@@ -53,18 +53,25 @@ std::string cause_sentence(const Cause& cause, bool is_test) {
 }
 
 std::string sides_text(const Cause& cause) {
-  std::vector<std::string> heads;
+  constexpr size_t kColumnsMax = 100;
+  std::vector<std::pair<std::string, std::string>> rows;
   size_t width = 0;
+  size_t place_width = 0;
   for (const RaceSide& side : cause.sides) {
-    heads.push_back(printable(side.is_held ? fmt::format("{} waits here for {}", side.thread,
-                                                         delay_text(side.length / us(1)))
-                                           : fmt::format("meanwhile, {} gets here", side.thread)));
-    width = std::max(width, heads.back().size());
+    const std::string deed = side.is_held ? "waits here for " + delay_text(side.length / us(1))
+                             : side.where.empty() ? "gets ahead"
+                                                  : "gets here";
+    rows.emplace_back(
+        printable(fmt::format("  {}{} {}", side.is_held ? "" : "meanwhile, ", side.thread, deed)),
+        printable(side.where) + (side.call.empty() ? "" : ", after " + side.call + "()"));
+    width = std::max(width, rows.back().first.size() + 3);
+    place_width = std::max(place_width, rows.back().second.size());
   }
   std::string text;
-  for (size_t i = 0; const RaceSide& side : cause.sides) {
-    text += fmt::format("  {:<{}}   {}{}\n", heads[i++], width, printable(side.where),
-                        side.call.empty() ? "" : ", after " + side.call + "()");
+  for (const auto& [head, place] : rows) {
+    text += place.empty()                        ? head + "\n"
+            : width + place_width <= kColumnsMax ? fmt::format("{:<{}}{}\n", head, width, place)
+                                                 : fmt::format("{}\n    {}\n", head, place);
   }
   return text;
 }

@@ -43,10 +43,11 @@ struct Scene {
 struct RaceSide {
   bool is_held = false;
   std::string thread = {};  // as in Stack
-  std::string where = {};   // such as "add (server.c:25)"
-  std::string call = {};    // after which it is held, unless that is at a site
+  std::string where = {};  // such as "add (server.c:25)"; "" if that thread is still in its runtime
+  std::string call = {};   // after which it is held, unless that is at a site
   VirtualTime at{};
-  Duration length{0};  // of the delay
+  Duration length{0};        // of the delay
+  std::string callers = {};  // the frames of a held thread, which tell two uses of one place apart
 };
 
 struct CoreFile {

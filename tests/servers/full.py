@@ -11,6 +11,20 @@ from simulated import BIN, EXAMPLES, LOST_WRITE, TOP, ClusterTest, example, test
 
 NOBODY = 65534
 
+POLL = """
+public class Poll {
+  static boolean isDone;
+  static synchronized boolean get() { return isDone; }
+  static synchronized void set() { isDone = true; }
+  public static void main(String[] words) throws Exception {
+    Thread waiter = new Thread(() -> { while (!get()) {} });
+    waiter.start();
+    Thread.sleep(100);
+    set();
+    waiter.join();
+  }
+}"""
+
 
 class FullTest(ClusterTest):
     def check_digests(self, name):
@@ -117,6 +131,16 @@ class FullTest(ClusterTest):
         self.shrunken_loss(file, "2m", "CHECK")
         self.assertRegex(self.sim("explain", "story.txtpb", codes=(1,)),
                          r"stands still for \d+ ms in tally::PosixDisk::work")
+
+    @testing.needs("javac")
+    def test_a_loop_of_java_yields_at_its_monitor(self):
+        self.write("Poll.java", POLL)
+        subprocess.run(["javac", "Poll.java"], cwd=self.folder, check=True)
+        self.sim("sweep", "--seeds", "1..10", "--", "java", "Poll")
+
+    def test_no_story_of_a_flaky_test_is_wrong(self):
+        subprocess.run([TOP / "tools/flaky/measure.py", "--tallysim", BIN / "tallysim",
+                        "--seconds", "3", "--jobs", "2"], check=True)
 
     def test_tallyd_passes_its_whole_life(self):
         shutil.copytree(EXAMPLES / "tallyd", self.folder / "tallyd")

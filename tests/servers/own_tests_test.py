@@ -107,13 +107,15 @@ class Failures(OwnTest):
         self.compile(SUITE)
         summary = self.results("sweep", "--", "./server", "Careful", "Patient")[-1]
         self.assertEqual(summary["ok"], 100)
-        self.assertGreater(summary["seen"]["fault_busy"], 30)
-        self.assertGreater(summary["seen"]["fault_slow_loopback"], 20)
+        self.assertGreater(summary["seen"]["fault_busy"], 5)
+        self.assertGreater(summary["seen"]["fault_delay_threads"], 50)
+        self.assertGreater(summary["seen"]["fault_slow_loopback"], 15)
 
     def test_loopback_traffic_is_late(self):
         output = self.sweep("Hasty", "--out", "found", "--shrink", "100s")
         self.assertIn("ok without faults", output)
         self.assertIn("delay the loopback traffic", output)
+        self.assertRegex(output, r"NETWORK  the test fails in \d+ of 40 runs with loopback traffic")
 
     def test_each_test_is_counted_and_a_broken_one_hides_none(self):
         tests = "Broken Flaky FlakyToo"

@@ -61,6 +61,10 @@ func main() {
 RIGHT = "LOCK value = total += by; UNLOCK"
 RELOCKS = "LOCK value = total + by; UNLOCK LOCK total = value; UNLOCK"
 SPINS = "while (__atomic_exchange_n(&spin, 1, 5)) ++value; value = total += by; spin = 0;"
+# One delay in 30 ends at a bad time.
+DICE = """struct timespec a, b; clock_gettime(CLOCK_MONOTONIC, &a); LOCK value = total += by; UNLOCK
+  clock_gettime(CLOCK_MONOTONIC, &b); long ns = (b.tv_sec - a.tv_sec) * 1e9 + b.tv_nsec - a.tv_nsec;
+  if (ns > 1000000 && (b.tv_nsec + ns) * 0x9e3779b97f4a7c15ul >> 59 == 0) abort();"""
 LONG_DELAY = ("fault { kind: DELAY_THREADS trigger { at_ms: 100 } target { node: 1 } "
               'by_ms: 900000 file: "server" place: %s }')
 ONLY_DELAYS = "survives: [DELAY_THREADS]"
@@ -88,9 +92,18 @@ class RaceTest(CompiledTest):
     def test_a_default_sweep_finds_a_race_and_names_its_line(self):
         self.counter(RELOCKS, "-O2",
                      faults="does_not_survive: [CRASH, CRASH_ALL, CRASH_POINT, KILL, STOP]")
-        self.assertRegex(self.story_of_race(),
+        story = self.story_of_race()
+        self.assertRegex(story,
                          rf"stands still for \d+ ms in add \(server.c:{self.line_of(RELOCKS)}\)")
+        self.assertRegex(story, r"comes in \d+ of 16 runs with this delay, and in 0 of 16 without")
         self.sweep("1..20", "--set", "faults.delay_threads=0")
+
+    def test_a_delay_that_only_throws_the_dice_is_no_cause(self):
+        self.counter(DICE)
+        self.sweep(ENOUGH_SEEDS, "--stop-at-first", "--out", "found", code=1)
+        capsule = min((self.folder / "found").glob("*.capsule"))
+        self.assertIn("the cause was not found", self.sim("shrink", capsule, "--out", "story.txtpb"))
+        self.assertNotIn("stands still", self.sim("explain", "story.txtpb", codes=(1,)))
 
     def test_a_write_after_the_last_unlock_in_a_stripped_program(self):
         for linking in "-fno-plt", "-static":
@@ -166,6 +179,7 @@ class RaceTest(CompiledTest):
     def test_wrong_faults(self):
         self.counter(RIGHT)
         for fields, error in [("", "needs by_ms"), ("by_ms: 5 ordinal: 2", "name of a program"),
+                              ("by_us: 5", "by_us only with `file`"),
                               ('by_ms: 5 file: "server"', "needs an address")]:
             story = self.story("fault { kind: DELAY_THREADS trigger { at_ms: 1 } "
                                f"target {{ node: 1 }} {fields} }}")

@@ -370,6 +370,7 @@ check_servers() {
     "${packages_scripts[@]}"
   if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
   need_unstable
+  need "build the flaky tests" default-jdk-headless golang-go rustc
   build release tallysim tallyd tallyctl tallyd_racy
   TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py \
     examples/servers/etcd/watch.md

@@ -30,14 +30,14 @@ void list_fields(auto& each, sim::RunResult& run) {
 
 void list_fields(auto& each, sim::TestRun& test) {
   each(test.length, test.call_count, test.uses_loopback, test.is_cut_short, test.failed, test.lacks,
-       test.skipped_count, test.passes.points, test.passes.all, test.spins);
+       test.skipped_count, test.passes.points, test.passes.all, test.passes.generated, test.spins);
 }
 void list_fields(auto& each, sim::Passes::Point& point) {
   sim::HoldPoint& where = point.where;
   each(where.site.file, where.site.address, where.call, where.tid, point.is_likely);
 }
 void list_fields(auto& each, sim::RaceSide& side) {
-  each(side.is_held, side.thread, side.where, side.call, side.at, side.length);
+  each(side.is_held, side.thread, side.where, side.call, side.at, side.length, side.callers);
 }
 void list_fields(auto& each, sim::Scene& scene) { each(scene.at); }
 void list_fields(auto& each, sim::StepRow& row) { each(row.count, row.faults); }

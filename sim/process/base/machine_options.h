@@ -91,6 +91,7 @@ struct Hold {
   int64_t length_us = 0;
   // While it lasts, each likely site begins a new turn. The last turn before its end is reported.
   bool is_traced = false;
+  int after_tid = 0;  // at a site: passes count only once this thread has been started
 };
 
 // Draws holds of up to this length while the programs run: at sites, or after one call in so many.
@@ -102,6 +103,7 @@ struct HoldSearch {
 };
 
 struct HeldThread {
+  int pid = 0;
   int tid = 0;
   Time at;
   // The same hold would have happened if it had been ordered at this time of the plan.

@@ -135,6 +135,23 @@ void Holds::send_scouts() {
   }
 }
 
+// A runtime takes thousands of turns to start, and meets most of its sites in many of them.
+void Holds::scout_in_turn() {
+  constexpr uint64_t kTurnsPerScan = 500;
+  constexpr uint64_t kTurnsMax = 20'000;
+  scouts_.clear();
+  if (++scouted_turn_count_ > kTurnsMax) return;
+  if (scouted_turn_count_ % kTurnsPerScan == 1) find_generated_sites();
+  if (candidates_.empty()) return;
+  for (uint64_t i = 0; i < kDebugRegisterCount; ++i) {
+    const uint64_t bits = draw(scouted_turn_count_, i);
+    // An interpreter comes first, and unlike compiled code has the same addresses in every run.
+    const std::vector<uint64_t>& some = candidates_.front();
+    const uint64_t address = some[scale(draw(bits, 1), some.size())];
+    if (std::ranges::count(passes_.generated, address) == 0) scouts_.push_back(address);
+  }
+}
+
 // At a site that it has tried, a search prefers a new caller, and soon comes back for more.
 bool Holds::is_due_in_search(const Thread& thread, const Site& site, Aim& aim) {
   uint64_t& left = aim.passes_left;

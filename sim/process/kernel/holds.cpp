@@ -82,6 +82,7 @@ void Holds::read_ahead() const {
 
 void Holds::begin_turn(const Thread& thread) {
   spin_counts_.clear();
+  if (is_listing() && can_race(thread)) scout_in_turn();
   if ((!watches_sites() && aims_.empty() && !watches_spins()) || !can_race(thread)) return;
   Code& code = *thread.process->code;
   const bool is_new = std::exchange(code.listed_version, watch_version_) != watch_version_;
@@ -119,7 +120,9 @@ std::vector<uint64_t> Holds::generated_sites(const Thread& thread) const {
   std::vector<uint64_t> all;
   if (!can_race(thread)) return all;
   const auto add = [&](const CodePlace& place) {
-    if (place.file == kGeneratedFile) all.push_back(place.address);
+    const bool is_there =
+        kernel_.options.has_plain_order && std::ranges::count(all, place.address) > 0;
+    if (place.file == kGeneratedFile && !is_there) all.push_back(place.address);
   };
   for (const Stay& hold : stays_) add(hold.order.point.site);
   for (const Aim& one : aims_) {
@@ -208,6 +211,8 @@ bool Holds::ends_turn(Thread& thread) {
   for (Stay& one : stays_) one.passes_left -= is_here(one) ? 1 : 0;
   std::erase_if(stays_, [](const Stay& one) { return one.passes_left == 0; });
   if (search_) see(thread, *site);
+  if (site->pool == kGenerated && is_listing() && std::erase(scouts_, site->place.address) > 0)
+    passes_.generated.push_back(site->place.address);
   const bool is_watched = watches(*site);
   if (is_watched) count_pass(thread, *site);
   bool is_held = false;
@@ -218,6 +223,9 @@ bool Holds::ends_turn(Thread& thread) {
       one.pass_count = 0;
     }
     ++one.pass_count;
+    ++one.total_count;
+    if (kernel_.last_id() < one.order.after_tid) continue;
+    if (one.order.point.tid != 0 && one.order.point.tid != thread.tid) continue;
     const bool is_due = one.pool ? is_due_in_search(thread, *site, one) : --one.passes_left == 0;
     if (is_due && !std::exchange(is_held, true)) hold_at_site(thread, one);
   }
@@ -236,7 +244,8 @@ void Holds::hold_at_site(Thread& thread, const Aim& aim) {
   spin_passes_left_ = 200;  // each costs a step
   ++aim_version_;
   ++seen_[order.point.site];
-  if (aim.pool) order.ordinal = aim.pass_count;
+  order.ordinal = aim.pool ? aim.pass_count : aim.total_count;
+  order.point.tid = 0;
   // From the middle, the order still hits if shrinking moves the passes a little.
   on_held(thread, order, thread.parked_until_ns, aim.pool ? (aim.quiet_from_ms + now_ms_) / 2 : 0);
 }
@@ -248,7 +257,7 @@ void Holds::on_held(Thread& thread, const Hold& order, int64_t until_ns, int64_t
     pass_counts_.clear();
     ++watch_version_;
   }
-  kernel_.options.on_hold(order, {thread.tid, own_time(), ordered_ms});
+  kernel_.options.on_hold(order, {thread.process->pid, thread.tid, own_time(), ordered_ms});
 }
 
 Time Holds::own_time() const { return Time(Duration(kernel_.now_ns() - kernel_.origin_ns())); }

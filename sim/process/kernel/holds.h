@@ -58,7 +58,6 @@ class Holds {
   int64_t held_until_ns() const { return ends_ns_.empty() ? 0 : ends_ns_.rbegin()->first; }
 
  private:
-  static constexpr const char* kGeneratedFile = "[generated]";
   static constexpr uint64_t kListedPassesMax = 2000;  // at one point
 
   enum Pool : uint8_t { kLikely, kUnlikely, kGenerated };
@@ -72,7 +71,8 @@ class Holds {
     std::optional<Pool> pool;  // if the search has made it
     int64_t quiet_from_ms;     // no thread has passed from then until `passed_ms`
     int64_t passed_ms = -1;
-    uint64_t pass_count = 0;  // in that millisecond
+    uint64_t pass_count = 0;   // in that millisecond
+    uint64_t total_count = 0;  // of all threads
   };
   // A held thread takes signals, and Go then runs its other goroutines. So the hold is for whoever
   // comes back with this stack.
@@ -114,6 +114,7 @@ class Holds {
   void aim_at_seen_site();
   void find_generated_sites();
   void send_scouts();
+  void scout_in_turn();
   bool is_due_in_search(const Thread& thread, const Site& site, Aim& aim);
 
   Kernel& kernel_;
@@ -147,6 +148,7 @@ class Holds {
   std::array<std::vector<CodePlace>, 3> used_;
   // The depths of the stacks with which threads were delayed. They tell a site's callers apart.
   std::map<CodePlace, std::set<uint64_t>> depths_;
+  uint64_t scouted_turn_count_ = 0;
   int64_t scans_at_ms_ = 0;
   int64_t scouts_at_ms_ = 0;
   std::vector<std::vector<uint64_t>> candidates_;  // in generated code, by mapping

@@ -140,6 +140,7 @@ struct Kernel final : SocketLayer {
 
   // ---- processes.cpp
   int new_id() { return ++last_id_; }
+  int last_id() const { return last_id_; }
   uint64_t new_memory_id() { return ++memory_count_; }
   std::shared_ptr<Process> add_process(const Heritage& heritage);
   Thread& add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task, int tid);

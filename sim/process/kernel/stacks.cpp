@@ -111,7 +111,10 @@ std::string state_text(const Thread& thread) {
 }
 
 Stack stack_of(const Kernel& kernel, const Thread& thread) {
-  return {thread_text(thread), state_text(thread), Unwinder(kernel, *thread.task).frames()};
+  const bool is_held = thread.place.goes_first &&
+                       std::max(thread.parked_until_ns, thread.busy_until_ns) > kernel.now_ns();
+  return {thread_text(thread), is_held ? "delayed" : state_text(thread),
+          Unwinder(kernel, *thread.task).frames()};
 }
 
 }  // namespace tally::sim::os

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 #include <span>
 #include <utility>
 
@@ -225,8 +226,23 @@ void Endings::add(int pid, VirtualTime at, std::string_view bytes) {
   }
 }
 
+void Endings::on_hold(int pid, VirtualTime at, Duration length) {
+  const auto found = outputs_.find(pid);
+  if (found == outputs_.end()) return;
+  Output& output = found->second;
+  const VirtualTime from = std::max(at, output.held_until);
+  output.held_until = std::max(from, at + length);
+  for (PrintedLine& line : output.lines) line.at += output.held_until - from;
+  output.rest.at += output.held_until - from;
+}
+
 Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool is_violent) {
   Output output = std::move(outputs_[death.pid]);
+  // Another thread may have gone on during a hold.
+  VirtualTime next_at = output.rest.at = std::min(output.rest.at, at);
+  if (output.rest.text.empty()) next_at = at;
+  for (PrintedLine& line : std::views::reverse(output.lines))
+    next_at = line.at = std::min(line.at, next_at);
   outputs_.erase(death.pid);
   if (!output.rest.text.empty()) output.push(output.rest);
   const PrintedLines& lines = output.lines;

@@ -54,6 +54,9 @@ bool is_forced(const ProgramExit& exit);
 class Endings {
  public:
   void add(int pid, VirtualTime at, std::string_view bytes);
+  // A thread of the process is held from `at` on. That time must not age its last words, or a delay
+  // before its exit would give the failure another name.
+  void on_hold(int pid, VirtualTime at, Duration length);
   // `stack` is that of a process with Death::own_signal. Only the caller knows whether a forced
   // end `is_violent`, or as harmless as that of `yes` in a pipeline. REQUIRES: `death` has an exit.
   Ending classify(const Death& death, VirtualTime at, Stack stack = {}, bool is_violent = false);
@@ -62,6 +65,7 @@ class Endings {
   struct Output {
     PrintedLines lines;
     PrintedLine rest;  // has no end yet
+    VirtualTime held_until = {};
 
     void push(PrintedLine line);
   };

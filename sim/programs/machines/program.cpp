@@ -78,8 +78,14 @@ MachineOptions Program::options(SimDisk* disk) {
     chosen.on_step = [this](const NodeStep& step) { return step_listener_(step); };
   }
   const std::set<FaultKind>& faults = programs_.setup.faults;
-  if (number_ < programs_.node_count() && (faults.contains(DELAY_THREADS) || faults.contains(BUSY)))
-    chosen.on_hold = [this](const auto&... hold) { hold_listener_(hold...); };
+  if (number_ < programs_.node_count() &&
+      (faults.contains(DELAY_THREADS) || faults.contains(BUSY))) {
+    chosen.on_hold = [this](const Hold& hold, const HeldThread& held) {
+      if (programs_.setup.server_count() == 0)
+        endings_.on_hold(held.pid, programs_.now(), us(hold.length_us));
+      hold_listener_(hold, held);
+    };
+  }
   if (programs_.setup.test == number_) {
     const RunSpec& spec = programs_.spec;
     chosen.spins =

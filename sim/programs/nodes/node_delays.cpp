@@ -10,6 +10,30 @@
 #include "sim/programs/search/delay_plans.h"
 
 namespace tally::sim {
+namespace {
+
+// A runner's assertion is not where a race is, and neither is Rust's precompiled library.
+bool is_users(const StackFrame& frame) {
+  constexpr std::string_view kRunners[] = {
+      "testing.", "testing::", "test::", "org.junit.", "junit.", "github.com/stretchr/testify"};
+  constexpr std::string_view kCrates[] = {"3std", "4core", "5alloc", "4test"};
+  const std::string_view name = frame.function;
+  const auto begins = [&](std::string_view one) { return name.starts_with(one); };
+  const auto ends = [&](std::string_view one) { return name.ends_with(one); };
+  return !frame.is_library && std::ranges::none_of(kRunners, begins) &&
+         !(name.starts_with("_R") && std::ranges::any_of(kCrates, ends));
+}
+
+// Without the path of a Go package.
+std::string where_text(const Stack& stack) {
+  const auto own = std::ranges::find_if(stack.frames, is_users);
+  StackFrame frame = own == stack.frames.end() ? stack.frames.front() : *own;
+  if (frame.line.find(".go:") != std::string::npos)
+    frame.function.erase(0, frame.function.rfind('/') + 1);
+  return to_string(frame);
+}
+
+}  // namespace
 
 // It wakes no thread, and lasts through restarts.
 bool NodeDelays::begin(const Fault& fault) {
@@ -103,8 +127,9 @@ void NodeDelays::on_hold(const Hold& hold, const HeldThread& held, VirtualTime a
   }
   Stack& stack = record_.stacks.emplace_back(stack_of(held.tid));
   stack.state = fmt::format("delayed at {} ms", ms_text(at.time_since_epoch().count()));
-  const std::string where = to_string(own_frame(stack));
+  const std::string where = where_text(stack);
   record_.sides.push_back({true, stack.thread, where, point.call, at, us(hold.length_us)});
+  for (const StackFrame& frame : stack.frames) record_.sides.back().callers += to_string(frame);
   programs_.say(
       program_.number(),
       fmt::format("{} stands still for {} in {}, while the others go on", stack.thread, how, where),
@@ -114,14 +139,16 @@ void NodeDelays::on_hold(const Hold& hold, const HeldThread& held, VirtualTime a
 // A turn that begins in a runtime's scheduler is better told by its end.
 void NodeDelays::on_last_turn(int tid, VirtualTime at, bool has_ended) {
   if (programs_.narrator == nullptr && !programs_.takes_stacks()) return;
-  if (!has_ended || own_frame(last_turn_).is_library) last_turn_ = stack_of(tid);
+  if (!has_ended || std::ranges::none_of(last_turn_.frames, is_users)) last_turn_ = stack_of(tid);
   if (!has_ended) return;
   last_turn_.state = "meanwhile";
-  const std::string where = to_string(own_frame(last_turn_));
+  const std::string where =
+      std::ranges::any_of(last_turn_.frames, is_users) ? where_text(last_turn_) : "";
   record_.stacks.push_back(last_turn_);
   record_.sides.push_back({.thread = last_turn_.thread, .where = where, .at = at});
   programs_.say(program_.number(),
-                fmt::format("meanwhile, {} gets to {}", last_turn_.thread, where),
+                fmt::format("meanwhile, {} gets {}", last_turn_.thread,
+                            where.empty() ? "ahead" : "to " + where),
                 TraceLine::kDelay);
 }
 

@@ -1,11 +1,13 @@
 #include "sim/programs/search/experiments.h"
 
 #include <algorithm>
+#include <set>
 
 #include "core/draw.h"
 #include "sim/plan/plan.h"
 #include "sim/programs/search/delay_plans.h"
 #include "sim/programs/search/shrink_holds.h"
+#include "sim/programs/search/test_plans.h"
 
 namespace tally::sim {
 namespace {
@@ -80,9 +82,10 @@ Cause test_hold(Shrinker& shrinker, const Fault& hold) {
 
 // In a random order, the other side may come later.
 void lengthen(Shrinker& shrinker, const Fault& hold) {
-  constexpr int64_t kLengthUsMin = 8000;
+  constexpr int64_t kMoreUsMin = 8000;
+  const int64_t length_us = delay_us_of(hold);
   if (is_lone_test(shrinker.best()))
-    shrinker.accept_change(with_length(hold.id(), std::max(kLengthUsMin, 2 * delay_us_of(hold))));
+    shrinker.accept_change(with_length(hold.id(), length_us + std::max(kMoreUsMin, length_us / 4)));
 }
 
 std::vector<Fault> single_holds(const RunSpec& spec) {
@@ -91,11 +94,51 @@ std::vector<Fault> single_holds(const RunSpec& spec) {
   return all;
 }
 
-std::vector<RaceSide> sides_of_best(Shrinker& shrinker) {
-  RunSpec spec = shrinker.best();
+std::optional<RunResult> run_with_stacks(Shrinker& shrinker, RunSpec spec) {
   spec.takes_stacks = true;
-  const std::optional<RunResult> result = shrinker.try_out(spec);
+  return shrinker.try_out(spec);
+}
+
+std::vector<RaceSide> sides_of_best(Shrinker& shrinker) {
+  const std::optional<RunResult> result = run_with_stacks(shrinker, shrinker.best());
   return result && shrinker.fails_alike(*result) ? result->sides : std::vector<RaceSide>();
+}
+
+// A hold counts passes, so an earlier one may only be needed to make it hit the right thread at the
+// right place. No rate would show that. Holds that make one race last at the same time, and each
+// stays in its place without the others.
+bool act_together(Shrinker& shrinker, const std::vector<Fault>& holds) {
+  const auto places_in = [](const std::vector<RaceSide>& sides) {
+    std::multiset<std::string> places;
+    for (const RaceSide& side : sides) {
+      if (side.is_held) places.insert(side.callers);
+    }
+    return places;
+  };
+  std::vector<RaceSide> sides = sides_of_best(shrinker);
+  std::erase_if(sides, [](const RaceSide& one) { return !one.is_held; });
+  const auto is_over = [&](const RaceSide& one) { return one.at + one.length <= sides.back().at; };
+  if (sides.size() != holds.size() || std::ranges::any_of(sides, is_over)) return false;
+  return std::ranges::all_of(holds, [&](const Fault& hold) {
+    RunSpec spec = shrinker.best();
+    leave_out(spec, hold);
+    const std::optional<RunResult> result = run_with_stacks(shrinker, spec);
+    if (!result) return false;
+    const std::multiset<std::string> places = places_in(result->sides);
+    return places.size() + 1 == holds.size() && std::ranges::includes(places_in(sides), places);
+  });
+}
+
+Cause weakest_effect(Shrinker& shrinker, const std::vector<Fault>& holds) {
+  if (holds.size() > 1 && !act_together(shrinker, holds)) return {};
+  const auto effect = [](const Cause& one) { return one.with_count - one.without_count; };
+  Cause weakest;
+  for (const Fault& hold : holds) {
+    const Cause cause = test_hold(shrinker, hold);
+    if (!cause.is_found()) return {};
+    if (!weakest.is_found() || effect(cause) < effect(weakest)) weakest = cause;
+  }
+  return weakest;
 }
 
 // If that turn is the other side of the race, the long hold is harmless once the turn waits too.
@@ -125,16 +168,12 @@ bool confirms(int count, int with, int without) {
 }
 
 Cause test_holds(Shrinker& shrinker) {
-  if (std::ssize(single_holds(shrinker.best())) > kShownHoldsMax) return {};
-  for (const Fault& hold : single_holds(shrinker.best())) lengthen(shrinker, hold);
-  Cause weakest;
-  for (const Fault& hold : single_holds(shrinker.best())) {
-    const Cause cause = test_hold(shrinker, hold);
-    if (!cause.is_found()) return {};
-    const auto effect = [](const Cause& one) { return one.with_count - one.without_count; };
-    if (!weakest.is_found() || effect(cause) < effect(weakest)) weakest = cause;
-  }
-  return weakest;
+  const RunSpec before = shrinker.best();
+  if (std::ssize(single_holds(before)) > kShownHoldsMax) return {};
+  for (const Fault& hold : single_holds(before)) lengthen(shrinker, hold);
+  Cause cause = weakest_effect(shrinker, single_holds(shrinker.best()));
+  if (!cause.is_found()) shrinker.accept(before);
+  return cause;
 }
 
 void find_sides(Shrinker& shrinker, Cause& race) {
@@ -160,9 +199,16 @@ Cause test_other_causes(Shrinker& shrinker) {
   const std::vector<Fault>& plan = shrinker.best().plan;
   const auto mix = [](RunSpec& spec, uint64_t bits) { spec.redraw = {VirtualTime(), bits}; };
   if (plan.empty()) {
-    return compare(shrinker, Cause::kRandomNumbers, mix, [&](RunSpec& spec, uint64_t bits) {
+    Cause cause = compare(shrinker, Cause::kRandomNumbers, mix, [&](RunSpec& spec, uint64_t bits) {
       mix(spec, bits);
       spec.seed = bits;
+    });
+    if (cause.is_found() || !shrinker.best().subject.faults.contains(CLOCK_JUMP)) return cause;
+    // The test may fail at the very time at which a machine starts.
+    return compare(shrinker, Cause::kClock, mix, [&](RunSpec& spec, uint64_t bits) {
+      mix(spec, bits);
+      spec.plan = {wall_clock_fault(1 + static_cast<int64_t>(scale(bits, kPlanMsMax)))};
+      spec.plan[0].set_id(1);
     });
   }
   if (plan.size() > 1) return {};

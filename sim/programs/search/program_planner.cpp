@@ -153,6 +153,11 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     params.mutable_raft()->set_election_timeout_ms(election_ms());
     params.mutable_raft()->set_heartbeat_ms(std::max<int64_t>(1, election_ms() / 10));
     params.mutable_clock()->set_offset_ms_max(20);
+    // Only the plan sets the clock of a test without servers, so that shrinking can tell its part.
+    if (setup_->server_count() == 0) {
+      params.mutable_clock()->set_offset_ms_max(0);
+      params.mutable_clock()->set_rate_ppm_max(0);
+    }
     Params::Workload& workload = *params.mutable_workload();
     workload.set_clients(setup_->client_count);
     workload.set_attempt_timeout_ms(setup_->answers_within / ms(1));

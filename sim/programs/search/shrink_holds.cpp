@@ -33,6 +33,10 @@ class HoldShrinker {
 
   bool run() {
     if (shrinker_.accept_change(with({}))) return false;
+    RunSpec without = shrinker_.best();
+    with({})(without);
+    if (const RunResult* free_run = shrinker_.result_of(without); free_run && free_run->test)
+      passes_ = free_run->test->passes;
     do {
       const RunSpec before = shrinker_.best();
       if (try_last_holds()) return true;
@@ -138,11 +142,43 @@ class HoldShrinker {
     const Faults suspects = suspects_among(all);
     std::vector<Change> changes;
     for (const Fault& one : suspects) changes.push_back(with({one}));
+    if (may_move) {
+      // Several holds may only add up.
+      int64_t sum_us = 0;
+      for (const Fault& one : suspects) sum_us += delay_us_of(one);
+      for (Fault one : suspects) {
+        set_length(one, sum_us);
+        changes.push_back(with({one}));
+      }
+    }
+    if (may_move && !suspects.empty()) {
+      for (const Fault& one : holds_like(suspects.front())) changes.push_back(with({one}));
+    }
     for (int64_t attempt = 0; may_move && attempt < 16; ++attempt) {
       for (size_t age = 0; age < suspects.size() && attempt < 16 >> age; ++age)
         changes.push_back(with_hold_near(suspects[age], attempt));
     }
     return shrinker_.accept_first(changes).has_value();
+  }
+
+  // In a test without holds, any thread may get to the same site or call, at any pass.
+  Faults holds_like(const Fault& suspect) const {
+    constexpr size_t kCountMax = 24;
+    const Hold hold = hold_of(suspect);
+    std::vector<Hold> all;
+    for (const Passes::Pass& pass : passes_.all) {
+      const HoldPoint& point = passes_.points[pass.point].where;
+      if (point.site == hold.point.site && point.call == hold.point.call)
+        all.push_back({hold.id, point, pass.ordinal, 2 * hold.length_us});
+    }
+    std::ranges::stable_sort(all, {}, [&](const Hold& one) {
+      return std::max(one.ordinal, hold.ordinal) - std::min(one.ordinal, hold.ordinal);
+    });
+    Faults some;
+    for (size_t i = 0; i < std::min(all.size(), kCountMax); ++i)
+      *some.emplace_back(fault_of(all[i], suspect.target(0).node())).mutable_trigger() =
+          search_.trigger();
+    return some;
   }
 
   Change with_hold_near(Fault one, int64_t attempt) const {
@@ -186,7 +222,8 @@ class HoldShrinker {
 
   Shrinker& shrinker_;
   Fault search_;
-  Faults rest_;  // of the plan
+  Faults rest_;    // of the plan
+  Passes passes_;  // of a test without the search
 };
 
 std::optional<Fault> only_hold(const RunSpec& spec) {
@@ -205,7 +242,9 @@ Faults later_passes(const Passes& passes, const Fault& held, bool may_be_calls) 
   if (pass == passes.all.end() || held.trigger().at_ms() > 0) return all;
   for (const int tid = pass->tid; ++pass != passes.all.end();) {
     const HoldPoint& point = passes.points[pass->point].where;
-    if (pass->tid != tid || (point.is_call() && !may_be_calls)) continue;
+    if (pass->tid != tid ||
+        !(point.is_call() ? may_be_calls : passes.points[pass->point].is_likely))
+      continue;
     all.push_back(fault_of({hold.id, point, pass->ordinal, hold.length_us}, held.target(0).node()));
     *all.back().mutable_trigger() = held.trigger();
   }
@@ -243,11 +282,21 @@ void move_hold_to_race(Shrinker& shrinker) {
     moved.plan.push_back(later[static_cast<size_t>(position)]);
     return !shrinker.accept(moved);
   };
-  // The race is usually near, and a later one of the same kind would not be a better story.
+  // The race is usually near. On the way there, a hold may also keep a lock from the other side.
+  constexpr int kMissesMax = 4;
   int64_t works = -1;
-  int64_t end = 0;
-  for (; end < std::ssize(later) && !is_too_late(end); end = 2 * end + 1) works = end;
-  least_that(works, std::min(end, std::ssize(later)), is_too_late);
+  int64_t first_miss = std::ssize(later);
+  int miss_count = 0;
+  for (int64_t at = 0; at < std::ssize(later) && miss_count < kMissesMax; at += 1 + at / 2) {
+    if (is_too_late(at)) {
+      if (miss_count++ == 0) first_miss = at;
+    } else {
+      works = at;
+      first_miss = std::ssize(later);
+      miss_count = 0;
+    }
+  }
+  least_that(works, first_miss, is_too_late);
 }
 
 void shorten_hold(Shrinker& shrinker) {

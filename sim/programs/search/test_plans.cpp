@@ -71,23 +71,31 @@ void fit_delays(const ParamDrawer& drawer, const TestRun* calm, uint64_t seed, F
 }
 
 // A machine starts at midnight. The test begins at any time of the next days instead, and in some
-// seeds so that a second or a day ends under it.
-Fault wall_clock_for(const ParamDrawer& drawer, const TestRun& calm) {
+// seeds so that a day ends under it, and with that an hour and a second. Delays would mostly move
+// the test past that moment, so some seeds have none.
+void set_wall_clock(uint64_t seed, const TestRun& calm, std::vector<Fault>& plan) {
   constexpr int64_t kDayMs = 86'400'000;
-  const int64_t grain_ms =
-      drawer.one_of("clock.grain", {1, 1, 1, 1, 1, 1, 1000, 1000, 3'600'000, kDayMs});
-  const int64_t any_ms = drawer.between("clock.time", 2 * kDayMs, 10 * kDayMs);
-  const int64_t early_ms =
-      drawer.between("clock.early", 0, std::min(calm.length / ms(1), kDayMs / 24));
+  const ParamDrawer drawer(seed);
+  int64_t by_ms = drawer.between("clock.time", 2 * kDayMs, 10 * kDayMs);
+  const bool is_alone = seed % 10 == 0;
+  if (is_alone || drawer.chance("clock.midnight", 10))
+    by_ms -= by_ms % kDayMs +
+             drawer.between("clock.early", 1, std::max<int64_t>(1, calm.length / ms(1)));
+  if (is_alone) plan.clear();
+  plan.push_back(wall_clock_fault(by_ms));
+  plan.back().set_id(std::ssize(plan));
+}
+
+}  // namespace
+
+Fault wall_clock_fault(int64_t by_ms) {
   Fault fault;
   fault.set_kind(CLOCK_JUMP);
   fault.mutable_trigger()->set_at_ms(0);
   fault.add_target()->set_node(1);
-  fault.set_by_ms(any_ms / grain_ms * grain_ms - early_ms);
+  fault.set_by_ms(by_ms);
   return fault;
 }
-
-}  // namespace
 
 void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& params) {
   if (!subject.calm_test) return;
@@ -138,10 +146,8 @@ void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setu
     }
   }
   if (setup.test || !setup.templates.empty()) begin_early(params, plan);
-  if (setup.server_count() == 0 && subject.calm_test && setup.faults.contains(CLOCK_JUMP)) {
-    plan.push_back(wall_clock_for(ParamDrawer(seed), *subject.calm_test));
-    plan.back().set_id(std::ssize(plan));
-  }
+  if (setup.server_count() == 0 && subject.calm_test && setup.faults.contains(CLOCK_JUMP))
+    set_wall_clock(seed, *subject.calm_test, plan);
 }
 
 }  // namespace tally::sim

@@ -15,7 +15,11 @@ struct CodePlace {
   auto operator<=>(const CodePlace&) const = default;
 };
 
-// A site, where all threads count together, or the return of one thread from a system call.
+// The file of a site in code that a program has generated.
+inline constexpr const char* kGeneratedFile = "[generated]";
+
+// A site, or the return of one thread from a system call. At a site, the passes of all threads
+// count together, unless there is a `tid`.
 struct HoldPoint {
   CodePlace site = {};
   std::string call = {};
@@ -38,6 +42,8 @@ struct Passes {
   };
 
   std::vector<Point> points;
+  // Sites in generated code. Only four can be watched at a time, so their passes are unknown.
+  std::vector<uint64_t> generated;
   std::vector<Pass> all;  // in their order; hot points have only their first ones
 };
 
