@@ -98,9 +98,11 @@ function drawThreads() {
     box(x, top + 2, end - x, ROW - 7, colour(length ? "fault" : "bad"), null, 0);
     const text = where ? `${length ? "waits in" : "gets to"} ${where}` : "gets ahead";
     const size = pen.measureText(text).width;
-    const beside = end + 6 + size < width ? end + 6 : Math.max(x - 6 - size, left + 4);
-    pen.fillStyle = colour("soft");
-    pen.fillText(text, beside, top + ROW / 2 - 1);
+    const from = Math.max(x, left);
+    const beside = end + 6 + size < width ? end + 6 : from - 6 - size;
+    const isInside = beside < left;
+    pen.fillStyle = isInside ? "#000" : colour("soft");
+    pen.fillText(text, isInside ? from + 6 : beside, top + ROW / 2 - 1);
   }
 }
 

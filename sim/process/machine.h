@@ -127,7 +127,8 @@ class Machine {
   const Passes& passes() const;
   // For experiments on a plain order. From `from` on, `seed` chooses the next thread at each call.
   void mix_threads(Time from, uint64_t seed);
-  // Holds the first thread that would run from `at` on.
+  // Holds the first thread that would run from `at` on. If it stands at a site, its siblings that
+  // come there wait with it.
   void hold_next_turn(Time at, Duration length);
   // MachineOptions::spins, and after a breakdown those that would have prevented it, if there is
   // room. Real time tells that a thread spins, so the machine cannot simply go on.

@@ -14,13 +14,17 @@ struct Cause {
   enum Kind : uint8_t { kNotFound, kRace, kClock, kNetwork, kRandomNumbers };
 
   bool is_found() const { return kind != kNotFound; }
+  // Another run may give a better story than a race with several delays, or with one side.
+  bool is_whole() const {
+    return kind == kRace ? sides.size() == 2 && !sides[1].is_held : is_found();
+  }
 
   Kind kind = kNotFound;
   // Of so many runs with the cause, and as many without it, these have failed.
   int run_count = 0;
   int with_count = 0;
   int without_count = 0;
-  std::vector<RaceSide> sides = {};  // of kRace; empty if time has run out
+  std::vector<RaceSide> sides = {};  // of kRace
   Fault fault = {};                  // of kClock and kNetwork
 };
 

@@ -59,7 +59,7 @@ struct RunSpec {
     uint64_t seed = 0;
   };
   std::optional<Redraw> redraw;
-  // For an experiment on such a test: holds the first thread that would run from `at` on.
+  // For an experiment on such a test: see Machine::hold_next_turn().
   struct SecondHold {
     VirtualTime at;
     Duration length;
@@ -82,6 +82,8 @@ struct RunSpec {
   // If true, everything that happens at random is recorded in RunResult::record, so that another
   // run can repeat it.
   bool record = false;
+  // If true, a test without servers fills TestRun::passes.
+  bool lists_passes = false;
   // If true, programs that have failed liveness run on, and the message says if they recover.
   bool waits_for_recovery = true;
   // If several tests fail, the one with this clause is the violation.
@@ -114,8 +116,7 @@ struct TestRun {
   std::set<std::string> failed;  // fingerprints, also those that a lack may explain
   std::set<std::string> lacks;
   uint64_t skipped_count = 0;
-  // Only of a test without servers, in a recorded run that delays no thread.
-  Passes passes;
+  Passes passes;  // see RunSpec::lists_passes
   // The addresses of atomic instructions at which its threads must yield, or would spin for ever.
   std::vector<uint64_t> spins;
 };

@@ -48,6 +48,7 @@ struct RaceSide {
   VirtualTime at{};
   Duration length{0};        // of the delay
   std::string callers = {};  // the frames of a held thread, which tell two uses of one place apart
+  bool is_in_own_code = true;
 };
 
 struct CoreFile {

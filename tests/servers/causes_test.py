@@ -90,6 +90,15 @@ static int passes(void) {
   usleep(5000);
   return value;
 }"""
+# The test fails only if both threads are late.
+TWO_DELAYS = """
+static void *first(void *unused) { getppid(); getuid(); value = 1; }
+static void *second(void *unused) { getppid(); getgid(); setting = 1; }
+static int passes(void) {
+  start(first), start(second);
+  usleep(2000);
+  return value || setting;
+}"""
 SPIN = """
 static void *wait_for_it(void *unused) { while (!value) __atomic_add_fetch(&setting, 1, 5); }
 static int passes(void) {
@@ -183,6 +192,18 @@ class CauseTest(CompiledTest):
         self.assertRegex(story, r"(?s)in neighbour .*in lock ")
         output = self.sim("shrink", "two.txtpb", "--out", "story.txtpb", "--", "./server")
         self.assertRegex(output, r"(?s)faults +2 -> 2.*the cause was not found")
+
+    def test_two_delays_are_both_moved_and_shortened(self):
+        output = self.told(TWO_DELAYS)
+        self.assertIn("runs with these delays", output)
+        for name, call in ("first", "getuid"), ("second", "getgid"):
+            self.assertRegex(output, rf"waits here for [12]\.?\d* ms +{name} .*, after {call}")
+
+    def test_the_other_side_may_be_one_of_many_workers(self):
+        many = LATE_LOCK.replace("pthread_t a = start(add), b = start(add);", "pthread_t c = "
+                                 "start(add), a = start(add), b = start(add); pthread_join(c, 0);")
+        self.assertRegex(self.told(many.replace("value == 2", "value == 3")),
+                         r"waits here for 0\.\d+ ms +add \(.*\n.* gets here +add \(")
 
     def test_a_thread_that_spins_yields_and_its_runs_repeat(self):
         self.assertIn("PASSED  10 seeds", self.told(SPIN, codes=(0,), seeds="1..10"))

@@ -181,7 +181,7 @@ sim::FailureText harsh_disk_text(const std::string& failure, const sim::RunResul
 std::shared_ptr<const sim::TestRun> run_calm_test(const sim::Subject& subject) {
   sim::RunSpec spec;
   if (!make_run_spec(subject, {}, kCalmSeed, {}, spec).empty()) return nullptr;
-  spec.record = true;                                                // for TestRun::passes
+  spec.lists_passes = true;
   SweepProgress progress{std::chrono::nanoseconds(kNoWallLimitNs)};  // only for a terminal
   ChildRunner runner(kNoWallLimitNs);
   runner.is_cancelled = [&] {
@@ -204,7 +204,7 @@ Trial try_without_faults(const SweepOptions& options, const std::function<bool()
     const std::string error = make_run_spec(options.subject, {}, kCalmSeed, {}, spec);
     if (!error.empty()) return failed_trial(kExitUsage, error);
   }
-  spec.record = options.subject.has_test;  // for TestRun::passes
+  spec.lists_passes = true;
   SweepProgress progress{std::chrono::nanoseconds(options.progress_ns)};
   // Each run has its own process, whose id and addresses must not matter.
   const GoesOn is_in_time = for_ns(options.wall_ns_max);

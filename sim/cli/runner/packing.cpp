@@ -14,7 +14,7 @@ namespace {
 void list_fields(auto& each, RunOrder& order) {
   sim::RunSpec& spec = order.spec;
   each(order.stage, spec.seed, spec.params, spec.plan, spec.healed, spec.noise, spec.operations,
-       spec.redraw, spec.second_hold, spec.spins, spec.record, spec.takes_stacks,
+       spec.redraw, spec.second_hold, spec.spins, spec.record, spec.lists_passes, spec.takes_stacks,
        spec.waits_for_recovery, spec.sought_clause, spec.strategies);
 }
 void list_fields(auto& each, sim::RunResult& run) {
@@ -37,7 +37,8 @@ void list_fields(auto& each, sim::Passes::Point& point) {
   each(where.site.file, where.site.address, where.call, where.tid, point.is_likely);
 }
 void list_fields(auto& each, sim::RaceSide& side) {
-  each(side.is_held, side.thread, side.where, side.call, side.at, side.length, side.callers);
+  each(side.is_held, side.thread, side.where, side.call, side.at, side.length, side.callers,
+       side.is_in_own_code);
 }
 void list_fields(auto& each, sim::Scene& scene) { each(scene.at); }
 void list_fields(auto& each, sim::StepRow& row) { each(row.count, row.faults); }

@@ -39,8 +39,9 @@ constexpr std::chrono::minutes kStoryRunTimeMax{5};
 // Of more, only the end is kept, which has the verdict or the error.
 constexpr size_t kStoryBytesMax = 256 << 10;
 
-// With this, shrinking tells that it has written a story, but has found no cause.
-constexpr int kExitNoCause = 100;
+// How well a shrunken story explains its failure. Shrinking adds this to its exit code.
+enum class Clarity : uint8_t { kNoCause, kPartOfRace, kWhole };
+constexpr int kExitOfClarity = 100;
 
 // Each step runs in a process of its own, because the failure may be a crash or an endless loop.
 class StoryTeller {
@@ -58,7 +59,7 @@ class StoryTeller {
       const std::string path = options_.out_directory + "/" + story_name(run_.seed, ordinal);
       Step step = take_step("shrinking", *shrink_time + kStoryRunTimeMax,
                             [&](Channel& parent) { return shrink_to(path, *shrink_time, parent); });
-      lacks_cause_ = step.lacks_cause;
+      clarity_ = step.clarity;
       const std::string cause = step.text;
       const std::string command =
           fmt::format("{} explain {}{}", program_name(), shell_word(path),
@@ -76,8 +77,8 @@ class StoryTeller {
     return is_ended_ ? std::nullopt : std::optional(story);
   }
 
-  // True if tell() has shrunk the run, and another seed may do better.
-  bool lacks_cause() const { return lacks_cause_; }
+  // Of the story from tell(), if that is shrunken.
+  Clarity clarity() const { return clarity_; }
 
   // Repeats the run in `path`. A `story` without a text gets that of this run.
   std::optional<sim::FailureStory> retell(const std::string& path, sim::FailureStory story) {
@@ -94,7 +95,7 @@ class StoryTeller {
   struct Step {
     bool is_done = false;
     std::string text;  // what it has written, or else why it has failed
-    bool lacks_cause = false;
+    Clarity clarity = Clarity::kNoCause;
   };
 
   // The name of a timeline depends on the final story, which the child that draws it cannot know.
@@ -133,8 +134,9 @@ class StoryTeller {
     });
     if (!has_ended) return {false, activity + " has taken too long\n"};
     const int status = child.join();
-    if (WIFEXITED(status) && WEXITSTATUS(status) == kExitNoCause)
-      return {true, printable_lines(text), true};
+    if (WIFEXITED(status) && WEXITSTATUS(status) >= kExitOfClarity)
+      return {true, printable_lines(text),
+              static_cast<Clarity>(WEXITSTATUS(status) - kExitOfClarity)};
     if (status != 0 && text.empty()) text = activity + " has ended its process\n";
     return {status == 0, printable_lines(text)};
   }
@@ -147,13 +149,17 @@ class StoryTeller {
     shrink.sought_clause = sim::test_in(run_.kind);
     shrink.wall_ns_max = static_cast<uint64_t>(time.count());
     shrink.jobs = options_.jobs;
-    bool lacks_cause = false;
+    Clarity clarity = Clarity::kWhole;
     shrink.on_result = [&](const sim::ShrinkResult& result) {
-      lacks_cause = result.cause && !result.cause->is_found();
+      // Only a test without servers can show the other side.
+      if (result.cause && !result.cause->is_whole() && result.after.test &&
+          result.spec.params.nodes() == 1)
+        clarity = Clarity::kPartOfRace;
+      if (result.cause && !result.cause->is_found()) clarity = Clarity::kNoCause;
       parent.write(cause_text(result));
     };
     const int code = shrink_command(options_.choice, shrink);
-    return code == kExitOk && lacks_cause ? kExitNoCause : code;
+    return code == kExitOk ? kExitOfClarity + static_cast<int>(clarity) : code;
   }
 
   int explain_file(const std::string& path, const std::string& command, Channel& parent) const {
@@ -236,7 +242,7 @@ class StoryTeller {
   const std::chrono::nanoseconds run_time_max_;
   const pid_t pid_ = getpid();  // keeps the name of a draft apart from the user's files
   bool is_ended_ = false;
-  bool lacks_cause_ = false;
+  Clarity clarity_ = Clarity::kNoCause;
 };
 
 std::vector<FailureKind> kinds_to_tell(const sim::SweepRecord& record) {
@@ -254,6 +260,7 @@ std::vector<FailureKind> kinds_to_tell(const sim::SweepRecord& record) {
 void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
                  sim::SweepRecord& record) {
   constexpr int kSeedsForCauseMax = 20;
+  constexpr int kSeedsForOtherSideMax = 5;
   const std::vector<FailureKind> kinds = kinds_to_tell(record);
   // If only the page wants the stories, a run that never ends must not hold up a short sweep.
   std::chrono::nanoseconds run_time_max = kStoryRunTimeMax;
@@ -267,18 +274,22 @@ void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
     // Each kind gets an equal share of the time that the earlier ones have left.
     const std::chrono::nanoseconds share = (until - WallClock::now()) / left--;
     const auto kind_until = WallClock::now() + share;
-    // The first story stays, unless that of a later seed has a cause.
+    // The first story stays, unless that of a later seed is clearer.
+    std::optional<Clarity> best;
+    int part_count = 0;
     for (const sim::FailedRun* run : runs | std::views::take(kSeedsForCauseMax)) {
-      const bool is_first = run == runs.front();
       const std::chrono::nanoseconds time = kind_until - WallClock::now();
-      if (!is_first && time.count() <= 0) break;
+      if (best && time.count() <= 0) break;
       StoryTeller teller(options, heartbeat, *run, run_time_max);
       const auto story = teller.tell(time.count() > 0 ? std::optional(time) : std::nullopt,
                                      ++told_counts[run->seed]);
       if (!story) return;
-      const bool has_cause = !story->explain.empty() && !teller.lacks_cause();
-      if (is_first || has_cause) record.stories[run->kind] = *story;
-      if (has_cause || (is_first && !teller.lacks_cause())) break;
+      if (!best || (teller.clarity() > *best && !story->explain.empty())) {
+        record.stories[run->kind] = *story;
+        best = teller.clarity();
+      }
+      if (best == Clarity::kWhole || story->explain.empty()) break;
+      if (best == Clarity::kPartOfRace && ++part_count == kSeedsForOtherSideMax) break;
     }
   }
 }

@@ -213,8 +213,10 @@ bool Holds::ends_turn(Thread& thread) {
   if (search_) see(thread, *site);
   if (site->pool == kGenerated && is_listing() && std::erase(scouts_, site->place.address) > 0)
     passes_.generated.push_back(site->place.address);
-  const bool is_watched = watches(*site);
-  if (is_watched) count_pass(thread, *site);
+  if (lists(*site))
+    list_pass(thread, {{site->place}, site->pool == kLikely}, ++listed_counts_[site->place]);
+  const bool is_traced = traces(*site);
+  if (is_traced) ++traced_counts_[site->place];
   bool is_held = false;
   for (Aim& one : aims_) {
     if (one.order.point.site != site->place || rests(one)) continue;
@@ -230,7 +232,7 @@ bool Holds::ends_turn(Thread& thread) {
     if (is_due && !std::exchange(is_held, true)) hold_at_site(thread, one);
   }
   std::erase_if(aims_, [](const Aim& one) { return one.passes_left == 0; });
-  if (is_held || !is_watched || !is_tracing()) return is_held;
+  if (is_held || !is_traced) return is_held;
   stays_.push_back({{.point = {site->place}}, thread.process->pid, thread.task->registers.rsp, 0});
   return true;
 }
@@ -254,7 +256,7 @@ void Holds::on_held(Thread& thread, const Hold& order, int64_t until_ns, int64_t
   kernel_.queues.let_go_first(thread);
   if (order.is_traced) {
     traced_ends_ns_.insert(until_ns);
-    pass_counts_.clear();
+    traced_counts_.clear();
     ++watch_version_;
   }
   kernel_.options.on_hold(order, {thread.process->pid, thread.tid, own_time(), ordered_ms});
@@ -304,22 +306,19 @@ bool Holds::is_listing() const {
   return kernel_.options.lists_passes && passes_.all.size() < kListedMax;
 }
 
-bool Holds::watches(const Site& site) const {
-  constexpr uint64_t kTracedPassesMax = 100;
+bool Holds::lists(const Site& site) const {
   constexpr uint64_t kUnlikelyPassesMax = 8;
-  const uint64_t most = site.pool == kLikely                     ? (is_listing()   ? kListedPassesMax
-                                                                    : is_tracing() ? kTracedPassesMax
-                                                                                   : 0)
-                        : site.pool == kUnlikely && is_listing() ? kUnlikelyPassesMax
-                                                                 : 0;
-  if (most == 0) return false;
-  const auto count = pass_counts_.find(site.place);
-  return count == pass_counts_.end() || count->second < most;
+  if (!is_listing() || site.pool == kGenerated) return false;
+  const auto count = listed_counts_.find(site.place);
+  return count == listed_counts_.end() ||
+         count->second < (site.pool == kLikely ? kListedPassesMax : kUnlikelyPassesMax);
 }
 
-void Holds::count_pass(const Thread& thread, const Site& site) {
-  const uint64_t ordinal = ++pass_counts_[site.place];
-  list_pass(thread, {{site.place}, site.pool == kLikely}, ordinal);
+bool Holds::traces(const Site& site) const {
+  constexpr uint64_t kTracedPassesMax = 100;
+  if (!is_tracing() || site.pool != kLikely) return false;
+  const auto count = traced_counts_.find(site.place);
+  return count == traced_counts_.end() || count->second < kTracedPassesMax;
 }
 
 void Holds::list_pass(const Thread& thread, const Passes::Point& point, uint64_t ordinal) {
@@ -348,9 +347,16 @@ void Holds::hold_next_turn(int64_t at_ns, int64_t length_ns) {
 }
 
 bool Holds::keeps_from_turn(Thread& thread) {
-  if (kernel_.now_ns() < next_turn_at_ns_) return false;
-  next_turn_at_ns_ = kForeverNs;
-  thread.busy_until_ns = kernel_.now_ns() + next_turn_length_ns_;
+  const uint64_t address = thread.task->registers.rip;
+  const uint64_t depth = thread.task->registers.rsp % kPageBytes;
+  if (kernel_.now_ns() >= next_turn_at_ns_) {
+    next_turn_at_ns_ = kForeverNs;
+    gate_ = {site_at(thread) ? address : 0, depth, kernel_.now_ns() + next_turn_length_ns_};
+  } else if (kernel_.now_ns() >= gate_.until_ns || address != gate_.address ||
+             depth != gate_.depth || !is_tracing()) {
+    return false;
+  }
+  thread.busy_until_ns = gate_.until_ns;
   held_after_calls_.insert(&thread);
   kernel_.queues.note_change(thread);
   return true;

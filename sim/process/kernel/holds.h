@@ -98,9 +98,9 @@ class Holds {
   bool is_tracing() const;
   bool is_listing() const;
   bool watches_sites() const { return search_ || is_listing() || is_tracing(); }
-  // True if the passes there are listed or traced.
-  bool watches(const Site& site) const;
-  void count_pass(const Thread& thread, const Site& site);
+  bool watches(const Site& site) const { return lists(site) || traces(site); }
+  bool lists(const Site& site) const;
+  bool traces(const Site& site) const;
   void list_pass(const Thread& thread, const Passes::Point& point, uint64_t ordinal);
 
   // ---- hold_searches.cpp
@@ -132,11 +132,17 @@ class Holds {
   std::set<const Thread*> held_after_calls_;  // some are free again; their order must never show
 
   std::set<int64_t> traced_ends_ns_;
-  std::map<CodePlace, uint64_t> pass_counts_;
+  std::map<CodePlace, uint64_t> traced_counts_;  // since the last traced hold has begun
+  std::map<CodePlace, uint64_t> listed_counts_;
   Passes passes_;
   std::map<HoldPoint, uint32_t> point_numbers_;  // in `passes_`
   int64_t next_turn_at_ns_ = kForeverNs;
   int64_t next_turn_length_ns_ = 0;
+  struct Gate {
+    uint64_t address = 0;
+    uint64_t depth = 0;  // of the stack, which tells callers apart
+    int64_t until_ns = 0;
+  } gate_;  // where that turn would have begun
 
   std::vector<HoldSearch> call_searches_;
   std::optional<HoldSearch> search_;  // at sites

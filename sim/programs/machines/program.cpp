@@ -12,7 +12,6 @@
 #include "sim/plan/streams.h"
 #include "sim/programs/config/containers.h"
 #include "sim/programs/machines/assertions.h"
-#include "sim/programs/search/delay_plans.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
 #include "sim/world/stages.h"
@@ -91,8 +90,8 @@ MachineOptions Program::options(SimDisk* disk) {
     chosen.spins =
         spec.spins.empty() && spec.subject.calm_test ? spec.subject.calm_test->spins : spec.spins;
     chosen.has_plain_order = programs_.setup.server_count() == 0;
-    chosen.lists_passes = chosen.has_plain_order && spec.record && faults.contains(DELAY_THREADS) &&
-                          std::ranges::none_of(spec.plan, holds_threads);
+    chosen.lists_passes =
+        chosen.has_plain_order && spec.lists_passes && faults.contains(DELAY_THREADS);
     chosen.on_last_turn = [this](const auto&... turn) { last_turn_listener_(turn...); };
   }
   chosen.on_death = [this](const Death& death) { on_death(death); };

@@ -15,7 +15,8 @@ namespace {
 // A runner's assertion is not where a race is, and neither is Rust's precompiled library.
 bool is_users(const StackFrame& frame) {
   constexpr std::string_view kRunners[] = {
-      "testing.", "testing::", "test::", "org.junit.", "junit.", "github.com/stretchr/testify"};
+      "testing.", "testing::",  "test::", "_cgo_",
+      "x_cgo_",   "org.junit.", "junit.", "github.com/stretchr/testify"};
   constexpr std::string_view kCrates[] = {"3std", "4core", "5alloc", "4test"};
   const std::string_view name = frame.function;
   const auto begins = [&](std::string_view one) { return name.starts_with(one); };
@@ -129,6 +130,7 @@ void NodeDelays::on_hold(const Hold& hold, const HeldThread& held, VirtualTime a
   stack.state = fmt::format("delayed at {} ms", ms_text(at.time_since_epoch().count()));
   const std::string where = where_text(stack);
   record_.sides.push_back({true, stack.thread, where, point.call, at, us(hold.length_us)});
+  record_.sides.back().is_in_own_code = std::ranges::any_of(stack.frames, is_users);
   for (const StackFrame& frame : stack.frames) record_.sides.back().callers += to_string(frame);
   programs_.say(
       program_.number(),

@@ -88,12 +88,6 @@ void lengthen(Shrinker& shrinker, const Fault& hold) {
     shrinker.accept_change(with_length(hold.id(), length_us + std::max(kMoreUsMin, length_us / 4)));
 }
 
-std::vector<Fault> single_holds(const RunSpec& spec) {
-  std::vector<Fault> all;
-  std::ranges::copy_if(spec.plan, std::back_inserter(all), is_single_hold);
-  return all;
-}
-
 std::optional<RunResult> run_with_stacks(Shrinker& shrinker, RunSpec spec) {
   spec.takes_stacks = true;
   return shrinker.try_out(spec);
@@ -107,18 +101,18 @@ std::vector<RaceSide> sides_of_best(Shrinker& shrinker) {
 // A hold counts passes, so an earlier one may only be needed to make it hit the right thread at the
 // right place. No rate would show that. Holds that make one race last at the same time, and each
 // stays in its place without the others.
-bool act_together(Shrinker& shrinker, const std::vector<Fault>& holds) {
-  const auto places_in = [](const std::vector<RaceSide>& sides) {
+bool act_together(Shrinker& shrinker, const std::vector<Fault>& holds,
+                  const std::vector<RaceSide>& sides) {
+  const auto places_in = [](const std::vector<RaceSide>& some) {
     std::multiset<std::string> places;
-    for (const RaceSide& side : sides) {
+    for (const RaceSide& side : some) {
       if (side.is_held) places.insert(side.callers);
     }
     return places;
   };
-  std::vector<RaceSide> sides = sides_of_best(shrinker);
-  std::erase_if(sides, [](const RaceSide& one) { return !one.is_held; });
   const auto is_over = [&](const RaceSide& one) { return one.at + one.length <= sides.back().at; };
-  if (sides.size() != holds.size() || std::ranges::any_of(sides, is_over)) return false;
+  if (std::ranges::any_of(sides, is_over) || !std::ranges::all_of(sides, &RaceSide::is_in_own_code))
+    return false;
   return std::ranges::all_of(holds, [&](const Fault& hold) {
     RunSpec spec = shrinker.best();
     leave_out(spec, hold);
@@ -130,7 +124,10 @@ bool act_together(Shrinker& shrinker, const std::vector<Fault>& holds) {
 }
 
 Cause weakest_effect(Shrinker& shrinker, const std::vector<Fault>& holds) {
-  if (holds.size() > 1 && !act_together(shrinker, holds)) return {};
+  std::vector<RaceSide> sides = sides_of_best(shrinker);
+  std::erase_if(sides, [](const RaceSide& one) { return !one.is_held; });
+  if (sides.size() != holds.size() || (holds.size() > 1 && !act_together(shrinker, holds, sides)))
+    return {};
   const auto effect = [](const Cause& one) { return one.with_count - one.without_count; };
   Cause weakest;
   for (const Fault& hold : holds) {
@@ -138,6 +135,7 @@ Cause weakest_effect(Shrinker& shrinker, const std::vector<Fault>& holds) {
     if (!cause.is_found()) return {};
     if (!weakest.is_found() || effect(cause) < effect(weakest)) weakest = cause;
   }
+  weakest.sides = sides;
   return weakest;
 }
 
@@ -179,20 +177,27 @@ Cause test_holds(Shrinker& shrinker) {
 void find_sides(Shrinker& shrinker, Cause& race) {
   const RunSpec confirmed = shrinker.best();
   const std::vector<Fault> holds = single_holds(confirmed);
-  if (is_lone_test(confirmed)) shorten_hold(shrinker);
-  race.sides = sides_of_best(shrinker);
-  const auto other_side = [&] { return std::ranges::find(race.sides, false, &RaceSide::is_held); };
-  if (other_side() == race.sides.end() ||
-      (holds.size() == 1 &&
-       is_other_side(shrinker, confirmed, *other_side(), us(delay_us_of(holds[0])))))
-    return;
-  // Any run of the story would tell of that turn. So the holds must end when no turn begins.
-  for (int64_t more_us = 0; more_us < 1000 && other_side() != race.sides.end(); more_us += 131) {
-    RunSpec longer = confirmed;
-    for (const Fault& hold : holds) with_length(hold.id(), delay_us_of(hold) + more_us)(longer);
-    if (shrinker.accept(longer)) race.sides = sides_of_best(shrinker);
+  if (is_lone_test(confirmed)) shorten_holds(shrinker);
+  const RunSpec shortest = shrinker.best();
+  std::vector<RaceSide> sides = sides_of_best(shrinker);
+  const auto other_side = [&] { return std::ranges::find(sides, false, &RaceSide::is_held); };
+  const bool is_confirmed =
+      other_side() != sides.end() && holds.size() == 1 &&
+      is_other_side(shrinker, confirmed, *other_side(), us(delay_us_of(holds[0])));
+  // Any run of the story would tell of an unconfirmed turn. So the holds must end when none begins.
+  constexpr int64_t kMoreUsMax = 100'000;
+  for (int64_t more_us = 1; !is_confirmed && other_side() != sides.end() && more_us < kMoreUsMax;
+       more_us *= 3) {
+    RunSpec longer = shortest;
+    for (const Fault& hold : single_holds(shortest))
+      with_length(hold.id(), delay_us_of(hold) + more_us)(longer);
+    if (shrinker.accept(longer)) sides = sides_of_best(shrinker);
   }
-  std::erase_if(race.sides, [](const RaceSide& one) { return !one.is_held; });
+  if (sides.empty() || (!is_confirmed && other_side() != sides.end())) {
+    shrinker.accept(confirmed);
+  } else {
+    race.sides = sides;
+  }
 }
 
 Cause test_other_causes(Shrinker& shrinker) {

@@ -9,14 +9,10 @@
 
 namespace tally::sim {
 
-inline bool is_lone_test(const RunSpec& spec) {
-  return spec.subject.has_test && spec.params.nodes() == 1;
-}
-
 // Returns a race if each single hold of the best run is confirmed, and else no cause.
 // REQUIRES: the shrinker's runs are recorded, and the best one has single holds.
 Cause test_holds(Shrinker& shrinker);
-// Adds the sides to such a race. A test's hold is shortened, if that shows the other side.
+// Shortens the holds of such a race in a test, and adds the other side if that is confirmed too.
 void find_sides(Shrinker& shrinker, Cause& race);
 // For a test without servers whose best run holds no thread: varies its clock, its loopback
 // network or its random numbers, each alone.

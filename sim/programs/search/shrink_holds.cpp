@@ -22,6 +22,13 @@ int64_t least_that(int64_t fails, int64_t most, const std::function<bool(int64_t
   return most;
 }
 
+Passes passes_in(Shrinker& shrinker, RunSpec spec) {
+  if (!is_lone_test(spec)) return {};
+  spec.lists_passes = true;
+  const std::optional<RunResult> result = shrinker.try_out(spec);
+  return result && result->test ? result->test->passes : Passes();
+}
+
 // Without an early hold, threads may meet at other times for the rest of the run. Only the last
 // holds can be removed for certain, so that is where this begins.
 class HoldShrinker {
@@ -33,10 +40,6 @@ class HoldShrinker {
 
   bool run() {
     if (shrinker_.accept_change(with({}))) return false;
-    RunSpec without = shrinker_.best();
-    with({})(without);
-    if (const RunResult* free_run = shrinker_.result_of(without); free_run && free_run->test)
-      passes_ = free_run->test->passes;
     do {
       const RunSpec before = shrinker_.best();
       if (try_last_holds()) return true;
@@ -165,9 +168,12 @@ class HoldShrinker {
   Faults holds_like(const Fault& suspect) const {
     constexpr size_t kCountMax = 24;
     const Hold hold = hold_of(suspect);
+    RunSpec without = shrinker_.best();
+    with({})(without);
+    const Passes passes = passes_in(shrinker_, without);
     std::vector<Hold> all;
-    for (const Passes::Pass& pass : passes_.all) {
-      const HoldPoint& point = passes_.points[pass.point].where;
+    for (const Passes::Pass& pass : passes.all) {
+      const HoldPoint& point = passes.points[pass.point].where;
       if (point.site == hold.point.site && point.call == hold.point.call)
         all.push_back({hold.id, point, pass.ordinal, 2 * hold.length_us});
     }
@@ -222,15 +228,8 @@ class HoldShrinker {
 
   Shrinker& shrinker_;
   Fault search_;
-  Faults rest_;    // of the plan
-  Passes passes_;  // of a test without the search
+  Faults rest_;  // of the plan
 };
-
-std::optional<Fault> only_hold(const RunSpec& spec) {
-  if (std::ranges::count_if(spec.plan, holds_threads) != 1) return std::nullopt;
-  const Fault& hold = *std::ranges::find_if(spec.plan, holds_threads);
-  return is_single_hold(hold) ? std::optional(hold) : std::nullopt;
-}
 
 // Returns the passes that the held thread would make next, as holds in place of `held`.
 Faults later_passes(const Passes& passes, const Fault& held, bool may_be_calls) {
@@ -251,32 +250,11 @@ Faults later_passes(const Passes& passes, const Fault& held, bool may_be_calls) 
   return all;
 }
 
-}  // namespace
-
-Change with_length(int64_t id, int64_t length_us) {
-  return
-      [=](RunSpec& spec) { set_length(*std::ranges::find(spec.plan, id, &Fault::id), length_us); };
-}
-
-bool single_out_holds(Shrinker& shrinker, FaultKind kind) {
-  const Faults& plan = shrinker.best().plan;
-  const auto search = std::ranges::find_if(
-      plan, [&](const Fault& one) { return one.kind() == kind && draws_holds(one); });
-  if (search == plan.end()) return false;
-  shrinker.step = "single delays";
-  return HoldShrinker(shrinker, *search).run();
-}
-
-void move_hold_to_race(Shrinker& shrinker) {
-  const std::optional<Fault> held = only_hold(shrinker.best());
-  if (!held) return;
-  shrinker.step = "move the delay";
+void move_hold_to_race(Shrinker& shrinker, const Fault& held) {
   RunSpec without = shrinker.best();
-  std::erase_if(without.plan, holds_threads);
-  const RunResult* free_run = shrinker.result_of(without);
-  if (free_run == nullptr || !free_run->test) return;
+  std::erase_if(without.plan, [&](const Fault& one) { return one.id() == held.id(); });
   const Faults later =
-      later_passes(free_run->test->passes, *held, without.subject.faults.contains(BUSY));
+      later_passes(passes_in(shrinker, without), held, without.subject.faults.contains(BUSY));
   const auto is_too_late = [&](int64_t position) {
     RunSpec moved = without;
     moved.plan.push_back(later[static_cast<size_t>(position)]);
@@ -299,13 +277,42 @@ void move_hold_to_race(Shrinker& shrinker) {
   least_that(works, first_miss, is_too_late);
 }
 
-void shorten_hold(Shrinker& shrinker) {
-  const std::optional<Fault> held = only_hold(shrinker.best());
-  if (!held) return;
+}  // namespace
+
+Change with_length(int64_t id, int64_t length_us) {
+  return
+      [=](RunSpec& spec) { set_length(*std::ranges::find(spec.plan, id, &Fault::id), length_us); };
+}
+
+bool single_out_holds(Shrinker& shrinker, FaultKind kind) {
+  const Faults& plan = shrinker.best().plan;
+  const auto search = std::ranges::find_if(
+      plan, [&](const Fault& one) { return one.kind() == kind && draws_holds(one); });
+  if (search == plan.end()) return false;
+  shrinker.step = "single delays";
+  return HoldShrinker(shrinker, *search).run();
+}
+
+Faults single_holds(const RunSpec& spec) {
+  Faults all;
+  std::ranges::copy_if(spec.plan, std::back_inserter(all), is_single_hold);
+  return all;
+}
+
+void move_holds_to_race(Shrinker& shrinker) {
+  shrinker.step = "move the delay";
+  const Faults holds = single_holds(shrinker.best());
+  if (std::ssize(holds) > kShownHoldsMax) return;
+  for (const Fault& held : holds) move_hold_to_race(shrinker, held);
+}
+
+void shorten_holds(Shrinker& shrinker) {
   shrinker.step = "shorten the delay";
-  least_that(0, delay_us_of(*held), [&](int64_t length_us) {
-    return shrinker.accept_change(with_length(held->id(), length_us));
-  });
+  for (const Fault& held : single_holds(shrinker.best())) {
+    least_that(0, delay_us_of(held), [&](int64_t length_us) {
+      return shrinker.accept_change(with_length(held.id(), length_us));
+    });
+  }
 }
 
 }  // namespace tally::sim

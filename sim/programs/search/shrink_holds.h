@@ -5,18 +5,23 @@
 
 namespace tally::sim {
 
+inline bool is_lone_test(const RunSpec& spec) {
+  return spec.subject.has_test && spec.params.nodes() == 1;
+}
+
 // Replaces the fault of this kind that draws holds. Returns true if single holds are in its place.
 // REQUIRES: the shrinker's runs are recorded.
 bool single_out_holds(Shrinker& shrinker, FaultKind kind);
 
-// The next two are for a test without servers, and do nothing unless it has one single hold.
+// The next two are for a test without servers.
 
-// Moves the hold to the last point of its thread at which it still works. The race lies behind
-// that.
-void move_hold_to_race(Shrinker& shrinker);
-// Shortens the hold until it ends just after the other side of the race.
-void shorten_hold(Shrinker& shrinker);
+// Moves each single hold to the last point of its thread at which it still works. The race lies
+// behind that.
+void move_holds_to_race(Shrinker& shrinker);
+// Shortens each single hold until it ends just after the other side of the race.
+void shorten_holds(Shrinker& shrinker);
 
+std::vector<Fault> single_holds(const RunSpec& spec);
 // Sets the length of the single hold with this id.
 Shrinker::Change with_length(int64_t id, int64_t length_us);
 

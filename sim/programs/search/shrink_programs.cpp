@@ -68,7 +68,8 @@ void remove_clients(RunSpec& spec) {
 
 Change ending_at(int64_t end_ms) {
   return [=](RunSpec& spec) {
-    if (end_ms >= spec.params.duration_ms()) return;
+    // A test ends by itself, and the end of its faults would cut a hold short.
+    if (end_ms >= spec.params.duration_ms() || is_lone_test(spec)) return;
     restrict_to_period(spec, 0, end_ms);
     spec.params.set_duration_ms(std::max<int64_t>(1, end_ms));
   };
@@ -208,7 +209,7 @@ class ProgramSteps {
   void single_out(FaultKind kind) {
     const RunSpec before = best_;
     if (!single_out_holds(shrinker_, kind)) return;
-    if (is_lone_test(best_)) move_hold_to_race(shrinker_);
+    if (is_lone_test(best_)) move_holds_to_race(shrinker_);
     if (Cause race = test_holds(shrinker_); race.is_found()) {
       race_ = std::move(race);
       confirmed_count_ = single_hold_count();
@@ -336,12 +337,13 @@ class ProgramSteps {
       }
     }
     try_each(changes);
+    const Change neat = both(end_faults_with_run, calm_down_test);
+    if (is_lone_test(best_)) return static_cast<void>(try_first(Changes{neat}));
     step_ = "cut idle time";
     const int64_t short_ms = std::max<int64_t>(1, timeout_ms() / 10);
     try_first(Changes{with_gaps_of(short_ms, SIZE_MAX), with_gaps_of(timeout_ms(), SIZE_MAX),
                       with_gaps_of(short_ms, 1)});
     step_ = "round times";
-    const Change neat = both(end_faults_with_run, calm_down_test);
     try_first(Changes{both(rounded_to(100), neat), both(rounded_to(10), neat),
                       both(rounded_to(1), neat), neat});
   }
