@@ -99,6 +99,18 @@ static int passes(void) {
   usleep(2000);
   return value || setting;
 }"""
+# A delay changes which thread gets which random number, and is no more to blame than no delay.
+DICE = """
+static unsigned char dice[2];
+static void *take(void *unused) { usleep(100); getppid(); setting = dice[value++]; }
+static int passes(void) {
+  getrandom(dice, 2, 0);
+  pthread_t taker = start(take);
+  usleep(1000);
+  int own = dice[value++];
+  pthread_join(taker, 0);
+  return own % 4;
+}"""
 SPIN = """
 static void *wait_for_it(void *unused) { while (!value) __atomic_add_fetch(&setting, 1, 5); }
 static int passes(void) {
@@ -192,6 +204,20 @@ class CauseTest(CompiledTest):
         self.assertRegex(story, r"(?s)in neighbour .*in lock ")
         output = self.sim("shrink", "two.txtpb", "--out", "story.txtpb", "--", "./server")
         self.assertRegex(output, r"(?s)faults +2 -> 2.*the cause was not found")
+
+    def test_a_delay_that_only_deals_other_random_numbers_is_no_cause(self):
+        self.compile(PROGRAM % DICE)
+        self.write("late.txtpb", 'fault { kind: BUSY trigger { at_ms: 0 } target { node: 1 } '
+                                 'place: 102 call: "getppid" by_us: 5000 }')
+
+        def fails(scenario, seed):
+            return "FAILED" in self.sim("run", scenario, "--seed", seed, "--", "./server",
+                                        codes=(0, 1))
+
+        seed = next(one for one in range(2, 99)
+                    if fails("late.txtpb", one) and not fails("no-faults", one))
+        self.assertIn("the cause was not found", self.sim(
+            "shrink", "late.txtpb", "--seed", seed, "--out", "story.txtpb", "--", "./server"))
 
     def test_two_delays_are_both_moved_and_shortened(self):
         output = self.told(TWO_DELAYS)

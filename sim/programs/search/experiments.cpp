@@ -22,27 +22,43 @@ int run_count_for(const Shrinker& shrinker) {
   return is_lone_test(shrinker.best()) && test && test->call_count <= kCheapCallsMax ? 40 : 16;
 }
 
+// Fisher's exact test: the share of all divisions of these failures that are as uneven.
+double chance_of(int count, int with, int without) {
+  const auto choose = [](int all, int some) {
+    double ways = 1;
+    for (int i = 0; i < some; ++i) ways = ways * (all - i) / (i + 1);
+    return ways;
+  };
+  const int failures = with + without;
+  double uneven = 0;
+  for (int share = with; share <= std::min(count, failures); ++share)
+    uneven += choose(count, share) * choose(count, failures - share);
+  return uneven / choose(2 * count, failures);
+}
+
+constexpr int kBatchCount = 8;
+
+std::optional<int> failures_in_batch(Shrinker& shrinker, const Variation& vary, int first) {
+  shrinker.step = "confirm the cause";
+  std::vector<RunSpec> specs(kBatchCount, shrinker.best());
+  for (auto number = static_cast<uint64_t>(first); RunSpec & spec : specs)
+    vary(spec, draw(spec.seed, ++number));
+  return shrinker.count_failing_alike(specs);
+}
+
 // Returns `kind` with its rates if the runs confirm it. Both sides get the same draws.
 Cause compare(Shrinker& shrinker, Cause::Kind kind, const Variation& with,
               const Variation& without) {
-  constexpr int kBatchCount = 8;
-  shrinker.step = "confirm the cause";
   const int count = run_count_for(shrinker);
-  const auto failures_in = [&](const Variation& vary, int first) {
-    std::vector<RunSpec> specs(kBatchCount, shrinker.best());
-    for (auto number = static_cast<uint64_t>(first); RunSpec & spec : specs)
-      vary(spec, draw(spec.seed, ++number));
-    return shrinker.count_failing_alike(specs);
-  };
   Cause cause{.kind = kind, .run_count = count};
   for (int done = 0; done < count; done += kBatchCount) {
-    const std::optional<int> failures = failures_in(with, done);
+    const std::optional<int> failures = failures_in_batch(shrinker, with, done);
     if (!failures) return {};
     cause.with_count += *failures;
     if (!confirms(count, cause.with_count + count - done - kBatchCount, 0)) return {};
   }
   for (int done = 0; done < count; done += kBatchCount) {
-    const std::optional<int> failures = failures_in(without, done);
+    const std::optional<int> failures = failures_in_batch(shrinker, without, done);
     if (!failures || !confirms(count, cause.with_count, cause.without_count += *failures))
       return {};
   }
@@ -61,23 +77,47 @@ void leave_out(RunSpec& spec, const Fault& fault) {
   std::erase_if(spec.plan, [&](const Fault& one) { return one.id() == fault.id(); });
 }
 
+// A delay may only decide which of its random numbers a test uses where, as with the order of a map
+// in Go. A race also makes other seeds fail more often. It may need their luck too, or its hold may
+// miss in them, so any certain effect will do.
+bool matters_in_other_seeds(Shrinker& shrinker, const Variation& with, const Variation& without) {
+  const auto reseeded = [](const Variation& vary) {
+    return [&vary](RunSpec& spec, uint64_t bits) {
+      vary(spec, bits);
+      spec.seed = bits;
+    };
+  };
+  int with_count = 0;
+  int without_count = 0;
+  for (int done = 0; done < run_count_for(shrinker); done += kBatchCount) {
+    const std::optional<int> some = failures_in_batch(shrinker, reseeded(with), done);
+    const std::optional<int> others = failures_in_batch(shrinker, reseeded(without), done);
+    if (!some || !others) return false;
+    if (chance_of(done + kBatchCount, with_count += *some, without_count += *others) < 0.001)
+      return true;
+  }
+  return false;
+}
+
 // A cause works at any greater length, but a bystander only lines two timers up.
 Cause test_hold(Shrinker& shrinker, const Fault& hold) {
   const std::optional<VirtualTime> begin = begin_of(shrinker.best_result(), hold);
   if (!begin) return {};
   const VirtualTime from = *begin + Duration(1);
   const auto length_us = static_cast<uint64_t>(delay_us_of(hold));
-  return compare(
-      shrinker, Cause::kRace,
-      [&](RunSpec& spec, uint64_t bits) {
-        spec.redraw = {from, bits};
-        with_length(hold.id(),
-                    static_cast<int64_t>(length_us + scale(bits, length_us / 2 + 1)))(spec);
-      },
-      [&](RunSpec& spec, uint64_t bits) {
-        spec.redraw = {from, bits};
-        leave_out(spec, hold);
-      });
+  const Variation with = [&](RunSpec& spec, uint64_t bits) {
+    spec.redraw = {from, bits};
+    with_length(hold.id(), static_cast<int64_t>(length_us + scale(bits, length_us / 2 + 1)))(spec);
+  };
+  const Variation without = [&](RunSpec& spec, uint64_t bits) {
+    spec.redraw = {from, bits};
+    leave_out(spec, hold);
+  };
+  Cause cause = compare(shrinker, Cause::kRace, with, without);
+  if (cause.is_found() && is_lone_test(shrinker.best()) &&
+      !matters_in_other_seeds(shrinker, with, without))
+    return {};
+  return cause;
 }
 
 // In a random order, the other side may come later.
@@ -149,20 +189,9 @@ bool is_other_side(Shrinker& shrinker, RunSpec spec, const RaceSide& side, Durat
 
 }  // namespace
 
-// The suspect must spoil half of the runs that pass without it, and that must be no chance: by
-// Fisher's exact test, less than 1 in 200 divisions of all failures are as uneven.
+// The suspect must spoil half of the runs that pass without it, and that must be no chance.
 bool confirms(int count, int with, int without) {
-  if (2 * (count - with) > count - without) return false;
-  const auto choose = [](int all, int some) {
-    double ways = 1;
-    for (int i = 0; i < some; ++i) ways = ways * (all - i) / (i + 1);
-    return ways;
-  };
-  const int failures = with + without;
-  double uneven = 0;
-  for (int share = with; share <= std::min(count, failures); ++share)
-    uneven += choose(count, share) * choose(count, failures - share);
-  return 200 * uneven < choose(2 * count, failures);
+  return 2 * (count - with) <= count - without && chance_of(count, with, without) < 0.005;
 }
 
 Cause test_holds(Shrinker& shrinker) {
@@ -230,6 +259,21 @@ Cause test_other_causes(Shrinker& shrinker) {
       });
   cause.fault = fault;
   return cause;
+}
+
+Cause test_seeds_without_faults(Shrinker& shrinker) {
+  const RunSpec before = shrinker.best();
+  int candidates_left = 3;
+  for (int i = 0; i < run_count_for(shrinker) && candidates_left > 0; ++i) {
+    RunSpec calm = before;
+    calm.plan.clear();
+    calm.seed = static_cast<uint64_t>(i) + 1;
+    if (!shrinker.accept(calm)) continue;
+    if (Cause cause = test_other_causes(shrinker); cause.is_found()) return cause;
+    --candidates_left;
+  }
+  shrinker.accept(before);
+  return {};
 }
 
 }  // namespace tally::sim

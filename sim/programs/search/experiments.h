@@ -17,6 +17,9 @@ void find_sides(Shrinker& shrinker, Cause& race);
 // For a test without servers whose best run holds no thread: varies its clock, its loopback
 // network or its random numbers, each alone.
 Cause test_other_causes(Shrinker& shrinker);
+// For such a test if its holds are no cause: they may only have changed its luck. If the random
+// numbers of another seed are confirmed, that seed becomes the best run.
+Cause test_seeds_without_faults(Shrinker& shrinker);
 
 // Returns true if so many failures of `count` runs each, with and without a suspect, confirm it.
 bool confirms(int count, int with, int without);

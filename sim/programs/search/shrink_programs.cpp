@@ -224,7 +224,7 @@ class ProgramSteps {
       if (race_.is_found()) find_sides(shrinker_, race_);
       shrinker_.cause = race_;
     } else if (std::ranges::any_of(best_.plan, holds_threads)) {
-      shrinker_.cause = Cause();
+      shrinker_.cause = is_lone_test(best_) ? test_seeds_without_faults(shrinker_) : Cause();
     } else if (is_lone_test(best_)) {
       shrinker_.cause = test_other_causes(shrinker_);
     }

@@ -124,7 +124,6 @@ void draw_lone_test(const Subject& subject, uint64_t seed, Params& params) {
     return true;
   };
   const bool uses_loopback = subject.calm_test && subject.calm_test->uses_loopback;
-  // The dealt holds repeat after a power of two, so this period spares none of them.
   const bool has_threads = subject.calm_test && !subject.calm_test->passes.all.empty();
   const bool is_busy = (seed % 5 == 0 || !has_threads) && switch_on(BUSY);
   const bool is_slow =
