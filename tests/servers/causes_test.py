@@ -20,7 +20,8 @@ static long now_ns(void) {
   return now.tv_sec * 1000000000 + now.tv_nsec;
 }
 static void *bystander(void *unused) {
-  for (int i = 0; i < 30; ++i) { usleep(10); pthread_mutex_lock(&other); pthread_mutex_unlock(&other); }
+  for (int i = 0; i < 30; ++i)
+    usleep(10), pthread_mutex_lock(&other), pthread_mutex_unlock(&other);
   for (;;) pause();
 }
 static pthread_t start(void *(*run)(void *)) {

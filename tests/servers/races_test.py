@@ -102,7 +102,8 @@ class RaceTest(CompiledTest):
         self.counter(DICE)
         self.sweep(ENOUGH_SEEDS, "--stop-at-first", "--out", "found", code=1)
         capsule = min((self.folder / "found").glob("*.capsule"))
-        self.assertIn("the cause was not found", self.sim("shrink", capsule, "--out", "story.txtpb"))
+        self.assertIn("the cause was not found",
+                      self.sim("shrink", capsule, "--out", "story.txtpb"))
         self.assertNotIn("stands still", self.sim("explain", "story.txtpb", codes=(1,)))
 
     def test_a_write_after_the_last_unlock_in_a_stripped_program(self):

@@ -12,7 +12,7 @@
 #include <csignal>
 #include <filesystem>
 #include <optional>
-#include <ranges>
+#include <span>
 
 #include "core/text.h"
 #include "sim/cli/commands/shrink.h"
@@ -259,7 +259,7 @@ std::vector<FailureKind> kinds_to_tell(const sim::SweepRecord& record) {
 
 void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
                  sim::SweepRecord& record) {
-  constexpr int kSeedsForCauseMax = 20;
+  constexpr size_t kSeedsForCauseMax = 20;
   constexpr int kSeedsForOtherSideMax = 5;
   const std::vector<FailureKind> kinds = kinds_to_tell(record);
   // If only the page wants the stories, a run that never ends must not hold up a short sweep.
@@ -277,7 +277,8 @@ void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
     // The first story stays, unless that of a later seed is clearer.
     std::optional<Clarity> best;
     int part_count = 0;
-    for (const sim::FailedRun* run : runs | std::views::take(kSeedsForCauseMax)) {
+    for (const sim::FailedRun* run :
+         std::span(runs).first(std::min(runs.size(), kSeedsForCauseMax))) {
       const std::chrono::nanoseconds time = kind_until - WallClock::now();
       if (best && time.count() <= 0) break;
       StoryTeller teller(options, heartbeat, *run, run_time_max);

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ranges>
 #include <span>
 #include <utility>
 
@@ -241,8 +240,8 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool i
   // Another thread may have gone on during a hold.
   VirtualTime next_at = output.rest.at = std::min(output.rest.at, at);
   if (output.rest.text.empty()) next_at = at;
-  for (PrintedLine& line : std::views::reverse(output.lines))
-    next_at = line.at = std::min(line.at, next_at);
+  for (size_t i = output.lines.size(); i-- > 0;)
+    next_at = output.lines[i].at = std::min(output.lines[i].at, next_at);
   outputs_.erase(death.pid);
   if (!output.rest.text.empty()) output.push(output.rest);
   const PrintedLines& lines = output.lines;
