@@ -128,22 +128,27 @@ const RunResult* Shrinker::look_up(const std::optional<Candidate>& candidate) {
   return known == tried_.end() ? nullptr : &known->second;
 }
 
+bool Shrinker::notices_end_of_time() {
+  is_out_of_time_ |= hooks_.out_of_time();
+  return is_out_of_time_;
+}
+
 std::optional<RunResult> Shrinker::try_out(const RunSpec& spec) {
-  if (is_out_of_time_ |= hooks_.out_of_time()) return std::nullopt;
+  if (notices_end_of_time()) return std::nullopt;
   RunResult result = std::move(simulate({spec}).front());
-  if (is_out_of_time_ |= hooks_.out_of_time()) return std::nullopt;
+  if (notices_end_of_time()) return std::nullopt;
   return result;
 }
 
 std::optional<int> Shrinker::count_failing_alike(std::span<const RunSpec> specs) {
   int count = 0;
-  while (!specs.empty() && !(is_out_of_time_ |= hooks_.out_of_time())) {
+  while (!specs.empty() && !notices_end_of_time()) {
     const std::span<const RunSpec> some = specs.first(std::min(specs.size(), hooks_.job_count));
     for (const RunResult& result : simulate({some.begin(), some.end()}))
       count += fails_alike(result) ? 1 : 0;
     specs = specs.subspan(some.size());
   }
-  if (is_out_of_time_ |= hooks_.out_of_time()) return std::nullopt;
+  if (notices_end_of_time()) return std::nullopt;
   return count;
 }
 

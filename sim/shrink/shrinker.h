@@ -70,6 +70,7 @@ class Shrinker {
   std::optional<Candidate> candidate_of(const RunSpec& spec) const;
   std::optional<Candidate> changed(const Change& change) const;
   std::vector<RunResult> simulate(const std::vector<RunSpec>& specs);
+  bool notices_end_of_time();
   void name_steps(const RunRecord& record);
   void learn(std::span<const Candidate> candidates);
   const RunResult* look_up(const std::optional<Candidate>& candidate);
