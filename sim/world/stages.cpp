@@ -60,7 +60,8 @@ void take_test_params(const Params& from, Params& to) {
 
 std::optional<uint64_t> last_common_stage(const RunSpec& a, const RunSpec& b) {
   if (!has_same_boot(a, b)) return std::nullopt;
-  if (a.seed != b.seed || a.redraw || b.redraw || a.operations.empty() != b.operations.empty() ||
+  if (a.seed != b.seed || a.redraw || b.redraw || a.takes_stacks != b.takes_stacks ||
+      a.operations.empty() != b.operations.empty() ||
       !is_same(params_of_every_stage(a), params_of_every_stage(b))) {
     return 0;
   }

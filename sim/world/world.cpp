@@ -118,7 +118,9 @@ void World::switch_to(const RunSpec& spec) {
   take_test_params(spec.params, spec_.params);
   spec_.plan = spec.plan;
   spec_.operations = spec.operations;
+  spec_.redraw = spec.redraw;
   spec_.record = spec.record;
+  spec_.takes_stacks = spec.takes_stacks;
   spec_.sought_clause = spec.sought_clause;
   spec_.waits_for_recovery = spec.waits_for_recovery;
   faults_.on_new_plan();

@@ -144,8 +144,9 @@ class Names(CompiledTest):
             self.assertIn(f'name="{name}"', (self.folder / "j.xml").read_text())
             shrunk = self.results("shrink", f"found/seed-{seed}.capsule", "--out", "s.txtpb")
             self.assertEqual(shrunk[-1]["fingerprint"], name)
-            self.assertEqual((self.folder / "s.txtpb").read_text().count("kind: "),
-                             2 if name == crash else 1)
+            # The crash needs two delays, one after the other, and no story names such a pair.
+            story = (self.folder / "s.txtpb").read_text()
+            self.assertEqual("The cause was not found" in story, name == crash)
 
     def test_a_case_of_junit_and_an_expectation_keep_their_names(self):
         self.shell(f"[ ! -e mark ] || {{ echo error: stale mark; exit 1; }}; touch mark; {REST}",

@@ -22,18 +22,20 @@ int run_count_for(const Shrinker& shrinker) {
   return is_lone_test(shrinker.best()) && test && test->call_count <= kCheapCallsMax ? 40 : 16;
 }
 
-// Fisher's exact test: the share of all divisions of these failures that are as uneven.
-double chance_of(int count, int with, int without) {
-  const auto choose = [](int all, int some) {
-    double ways = 1;
-    for (int i = 0; i < some; ++i) ways = ways * (all - i) / (i + 1);
-    return ways;
-  };
+// Fisher's exact test: the share of all divisions of these failures that are as uneven, in
+// millionths. The weights of the divisions fall alike on both sides of the most even one.
+int64_t chance_ppm(int count, int with, int without) {
   const int failures = with + without;
-  double uneven = 0;
-  for (int share = with; share <= std::min(count, failures); ++share)
-    uneven += choose(count, share) * choose(count, failures - share);
-  return uneven / choose(2 * count, failures);
+  int64_t all = 0;
+  int64_t uneven = 0;
+  int64_t weight = kMillion * kMillion;
+  for (int share = (failures + 1) / 2; weight > 0; ++share) {
+    all += 2 * share == failures ? weight : 2 * weight;
+    if (share >= with) uneven += weight;
+    weight = weight * (count - share) * (failures - share) / (share + 1) /
+             (count - failures + share + 1);
+  }
+  return with <= without ? kMillion : uneven / (all / kMillion);
 }
 
 constexpr int kBatchCount = 8;
@@ -93,7 +95,7 @@ bool matters_in_other_seeds(Shrinker& shrinker, const Variation& with, const Var
     const std::optional<int> some = failures_in_batch(shrinker, reseeded(with), done);
     const std::optional<int> others = failures_in_batch(shrinker, reseeded(without), done);
     if (!some || !others) return false;
-    if (chance_of(done + kBatchCount, with_count += *some, without_count += *others) < 0.001)
+    if (chance_ppm(done + kBatchCount, with_count += *some, without_count += *others) < 1000)
       return true;
   }
   return false;
@@ -191,7 +193,7 @@ bool is_other_side(Shrinker& shrinker, RunSpec spec, const RaceSide& side, Durat
 
 // The suspect must spoil half of the runs that pass without it, and that must be no chance.
 bool confirms(int count, int with, int without) {
-  return 2 * (count - with) <= count - without && chance_of(count, with, without) < 0.005;
+  return 2 * (count - with) <= count - without && chance_ppm(count, with, without) < 5000;
 }
 
 Cause test_holds(Shrinker& shrinker) {
