@@ -576,11 +576,13 @@ TEST(ScenarioText, AnExpectationCanNameAnyRuleOfAnyOracle) {
     const std::regex call("violate\\(\\s*Oracle::k(\\w+),");
     for (std::sregex_iterator one(source.begin(), source.end(), call), end; one != end; ++one) {
       // We have matched the start of a violate() call. Now get the source text that follows,
-      // because it contains the name of the violated rule. Stop at the fmt::format() that builds
+      // because it contains the name of the violated rule. Stop at the expression that builds
       // the message, or at the semicolon.
       const auto rest = one->suffix().first;
       std::string arguments(rest, std::min(source.end(), rest + 300));
-      arguments = arguments.substr(0, std::min(arguments.find("fmt::"), arguments.find(';')));
+      arguments =
+          arguments.substr(0, std::min({arguments.find("fmt::"), arguments.find("mentioning("),
+                                        arguments.find("who +"), arguments.find(';')}));
       // One call of violate() may name several rules, as in `x ? "rule a" : "rule b"`. So check
       // every string literal in `arguments`.
       for (std::sregex_iterator word(arguments.begin(), arguments.end(), literal); word != end;
