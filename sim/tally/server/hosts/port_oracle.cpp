@@ -96,21 +96,32 @@ void PortOracle::judge_redis_error(const PortRequest& request, std::string_view 
   demand(has_redis_cause(request, error), request, fmt::format("'{}'", error));
 }
 
+// For ten seconds of its own clock, a former master ends old connections at a plain write. There is
+// no such limit for those that were open within ten seconds after it lost a member, which may have
+// had subscribers (net/redis/README.md).
+bool PortOracle::is_behind_fence(const PortRequest& request) const {
+  const ServerHost& host = server(request);
+  const Duration ten_seconds = ms(10'000) * 5 / 4;
+  // The naming of a successor waits for the last answers.
+  const Duration naming_time = (ms(3000) + ms(params_.raft().request_timeout_ms())) * 5 / 4;
+  const bool is_orphan = host.lost_peer_at() >= request.connected_at - ten_seconds;
+  const VirtualTime named_since =
+      is_orphan ? std::min(request.connected_at, request.sent_at - ten_seconds)
+                : request.sent_at - ten_seconds;
+  return host.successor_at() >= named_since - naming_time &&
+         !oracles_.answers().must_serve(host, request.connected_at);
+}
+
 void PortOracle::judge_redis_end(const PortRequest& request) {
   // Beyond its limits, a server closes connections that are idle or use much memory. And it sends
   // the clients of Sentinel away if it cannot serve one of them.
   const Params::Server& limits = params_.server();
   const ServerHost& host = server(request);
-  // For ten seconds of its own clock, a former master ends old connections at a plain write.
   const bool is_plain_write = request.text.starts_with("INCR") ||
                               request.text.starts_with("DECR") || request.text == "MULTI";
-  // They count from the naming of its successor, which waits for the last answers.
-  const Duration fence_time = (ms(13'000) + ms(params_.raft().request_timeout_ms())) * 5 / 4;
-  const bool is_former_leader = host.successor_at() >= request.sent_at - fence_time &&
-                                !oracles_.answers().must_serve(host, request.connected_at);
   const auto is_fenced = [&] {
     if (!has_subscribers_ || !is_plain_write ||
-        !(is_former_leader ||
+        !(is_behind_fence(request) ||
           may_follower_stand_in(request.host, request.connected_at, LogIndex(0))))
       return false;
     oracles_.excuse(excuse::kFormerMasterCloses,

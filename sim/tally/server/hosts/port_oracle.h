@@ -63,6 +63,7 @@ class PortOracle {
     return server(request).crowded_at() >= request.connected_at;
   }
   bool has_redis_cause(const PortRequest& request, std::string_view error) const;
+  bool is_behind_fence(const PortRequest& request) const;
   void demand(bool has_cause, const PortRequest& request, std::string_view reply);
 
   const Params& params_;

@@ -103,6 +103,7 @@ void ServerHost::create_node() {
     config.on_log = [this](std::string_view lines) { on_log(lines); };
   }
   config.on_close = [this, misses = 0](const SocketAddress& remote, std::string_view head) mutable {
+    if (remote.port == kMainPort) lost_peer_at_ = env_.queue.now();
     if (remote.port != kRedisPort) return;
     misses = head == "+P" ? 0 : misses + 1;
     has_missed_itself_ |= misses >= 3;

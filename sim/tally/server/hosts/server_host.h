@@ -64,6 +64,8 @@ class ServerHost final : public TallyHost, private GroupObserver {
   VirtualTime able_at() const { return able_at_; }
   // When the server last saw the leader change, after it had been the leader itself.
   VirtualTime successor_at() const { return successor_at_; }
+  // When the server last closed a connection to another member.
+  VirtualTime lost_peer_at() const { return lost_peer_at_; }
   // Returns true if a process of this host has had no PONG from its own Redis port three times in
   // a row.
   bool has_missed_itself() const { return has_missed_itself_; }
@@ -167,6 +169,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   bool has_led_ = false;
   NodeId last_leader_;
   VirtualTime successor_at_ = VirtualTime::min();
+  VirtualTime lost_peer_at_ = VirtualTime::min();
   VirtualTime able_at_ = VirtualTime::min();
   VirtualTime crowded_at_ = VirtualTime::min();
   bool has_stepped_ = false;  // the node has started or stepped in the last turn
