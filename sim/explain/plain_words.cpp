@@ -81,6 +81,7 @@ constexpr PlainWords kExcuseWords[] = {
     {"former_master_closes", "a former master closed a Redis connection"},
     {"redirecting_server_closes", "a server that does not forward closed a Redis connection"},
     {"client_runs_out_of_time", "a busy or misdirected client ran out of time"},
+    {"long_write", "a request failed while the disks were busy with one long write"},
     {"turns_not_judged", "fairness was not checked, as a queue was too short"},
     {"foreign_leader_in_status", "tallyctl named the leader of a foreign cluster"},
     {"unknown_in_planned_run", "an increment had an unknown outcome during a planned change"},

@@ -44,22 +44,25 @@ std::string_view AnswerOracle::objection_to(const Failure& failure) const {
   if (response.outcome != outcome_of(response.reason, request.is_read, response.outcome)) {
     return "this outcome does not go with this reason";
   }
-  const bool may_fail = !must_serve(host, request.arrived_virtually);
+  const auto may_fail = [&] {
+    return !must_serve(failure.host, failure.request.arrived_virtually);
+  };
   const StateMachine& machine = node.state().machine();
   switch (response.reason) {
     case Reason::kNotLeader:
-      return unless(may_fail || (!node.raft().is_leader() && !request.may_be_forwarded &&
-                                 node.raft().leader() != kNoNode),
+      return unless((!node.raft().is_leader() && !request.may_be_forwarded &&
+                     node.raft().leader() != kNoNode) ||
+                        may_fail(),
                     kIsHealthy);
     case Reason::kTimedOut:
       if (host.clock() - request.arrived_at < timeout_) return "the request still had time";
       [[fallthrough]];
     case Reason::kNoMajority:
     case Reason::kLeadershipLost:
-    case Reason::kTransfer: return unless(may_fail, kIsHealthy);
+    case Reason::kTransfer: return unless(may_fail(), kIsHealthy);
     case Reason::kBusy: return unless(is_busy(failure), "no queue is at its limit");
     case Reason::kDiskFull:
-      return unless(!request.is_read && may_fail, "a quorum has room on its disks");
+      return unless(!request.is_read && may_fail(), "a quorum has room on its disks");
     case Reason::kKeysFull: {
       const auto limit = static_cast<size_t>(params_.workload().keys_max());
       // An address gets a quarter of the table, and a twentieth of that for its questions.
@@ -74,7 +77,7 @@ std::string_view AnswerOracle::objection_to(const Failure& failure) const {
                     "its table has room for all that the command can add");
     }
     case Reason::kNotUpdated:
-      return unless(may_fail || !are_all_updated_, "all members run, and know every command");
+      return unless(may_fail() || !are_all_updated_, "all members run, and know every command");
     case Reason::kBadRequest:
       // The witness judges what other state machines refuse.
       return unless(dynamic_cast<const Counters*>(&machine) == nullptr || request.is_empty_query,

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/text.h"
 #include "sim/plan/levels.h"
 #include "sim/world/narrator.h"
 
@@ -75,7 +76,30 @@ bool AnswerOracle::is_unready(const Books& books) const {
 bool AnswerOracle::must_serve(const RaftHost& host, VirtualTime since) const {
   const Books& books = nodes_[host.number()];
   return is_due(host, since) && books.behind_at < since && !is_behind(books) &&
-         long_write_at_ < since;
+         !excuse_long_writes(host, since);
+}
+
+// A request needs the disk of its own node, and those of any quorum.
+bool AnswerOracle::excuse_long_writes(const RaftHost& host, VirtualTime since) const {
+  std::vector<NodeId> prompt;
+  std::string slow;
+  for (uint32_t number = 0; number < nodes_.size(); ++number) {
+    const Books& books = nodes_[number];
+    if (books.long_write.at >= since) {
+      add_to_list(slow, ", ",
+                  fmt::format("n{} for {} ms in {} syncs", number + 1,
+                              books.long_write.length / ms(1), books.long_write.sync_count));
+    } else if (books.serves_since != VirtualTime::max()) {
+      prompt.emplace_back(number + 1);
+    }
+  }
+  if (slow.empty() ||
+      (nodes_[host.number()].long_write.at < since && members_at_long_write_.has_quorum(prompt)))
+    return false;
+  oracles_.excuse(excuse::kLongWrite, fmt::format("n{} waits for disks that are busy with one "
+                                                  "write: {}",
+                                                  host.id().value(), slow));
+  return true;
 }
 
 // A request may wait for the write before its own, too. A write that fills many segments can take
@@ -84,13 +108,18 @@ void AnswerOracle::time_write(const Node& node, Books& books) {
   const VirtualTime now = oracles_.event_time();
   const bool has_advanced =
       std::exchange(books.synced_part_count, node.synced_part_count()) != node.synced_part_count();
-  if (has_advanced && books.writing_since < now - timeout_ / 3) long_write_at_ = now;
+  if (has_advanced && books.writing_since < now - timeout_ / 3) {
+    books.long_write = {now, now - books.writing_since,
+                        books.synced_part_count - books.part_count_before_write};
+    members_at_long_write_ = node.raft().members();
+  }
   const uint64_t durable = node.durable_persist_number();
   if (std::exchange(books.durable_persist_number, durable) != durable) {
     books.writing_since = VirtualTime::max();
   }
-  if (durable < node.last_output().persist_number) {
-    books.writing_since = std::min(books.writing_since, now);
+  if (durable < node.last_output().persist_number && books.writing_since > now) {
+    books.writing_since = now;
+    books.part_count_before_write = books.synced_part_count;
   }
 }
 

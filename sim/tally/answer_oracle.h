@@ -40,7 +40,8 @@ class AnswerOracle {
   // they are all members of the group, and know the newest feature level.
   void begin_service(const std::vector<uint32_t>& hosts, bool are_all_updated);
   // Returns true if only a stated limit may fail a request that has reached `host` at `since`.
-  // Load can put a follower behind, or keep the disks busy for too long, and then it may fail.
+  // Load can put a follower behind, and then it may fail. So it may if the disks are busy for too
+  // long, which counts as an excuse: ask this only about a failure without another cause.
   bool must_serve(const RaftHost& host, VirtualTime since) const;
   // The same for /readyz, which says no only at about a second behind.
   bool must_be_ready(const RaftHost& host, VirtualTime since) const;
@@ -85,6 +86,12 @@ class AnswerOracle {
     Reason reason;
     Endpoint to;
   };
+  // The newest write that has taken a third of the request timeout, as far as it has come.
+  struct LongWrite {
+    VirtualTime at = VirtualTime::min();
+    Duration length{0};
+    uint64_t sync_count = 0;
+  };
   struct Books {
     std::vector<Request> open = {};  // oldest first
     size_t copy_count = 0;
@@ -114,6 +121,8 @@ class AnswerOracle {
     VirtualTime writing_since = VirtualTime::max();
     uint64_t durable_persist_number = 0;
     uint64_t synced_part_count = 0;
+    uint64_t part_count_before_write = 0;
+    LongWrite long_write = {};
   };
   // A failure that a node has decided by itself.
   struct Failure {
@@ -128,6 +137,7 @@ class AnswerOracle {
   Duration lag_after(LogIndex index) const;
   bool is_behind(const Books& books) const;
   void time_write(const Node& node, Books& books);
+  bool excuse_long_writes(const RaftHost& host, VirtualTime since) const;
   bool is_unready(const Books& books) const;
   void judge(const Failure& answer, bool is_final);
   void check_waiting(const RaftHost& host, Books& books);
@@ -146,7 +156,7 @@ class AnswerOracle {
   const Duration timeout_;
   // Priorities can move the leader of a further group at any time.
   VirtualTime handed_over_at_{};
-  VirtualTime long_write_at_ = VirtualTime::min();  // see time_write()
+  Members members_at_long_write_;
   bool are_all_updated_ = false;
   std::map<LogIndex, VirtualTime> commit_times_;  // by the last entry of each commit in service
   SessionOracle sessions_;

@@ -83,6 +83,9 @@ inline constexpr std::string_view kRedirectingServerCloses = "redirecting_server
 // An operation fails in the last phase. Its client was still busy with earlier ones, or may have
 // spent its time on a dead address or connection.
 inline constexpr std::string_view kClientRunsOutOfTime = "client_runs_out_of_time";
+// A request fails in the last phase, while one write of many segments keeps a disk busy that the
+// request needs.
+inline constexpr std::string_view kLongWrite = "long_write";
 // A client is refused as busy by so short a queue that chance decides whose turn it is.
 inline constexpr std::string_view kTurnsNotJudged = "turns_not_judged";
 // `tallyctl status` names a leader that was never elected, in a run with a foreign node.
