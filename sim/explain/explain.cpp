@@ -556,9 +556,8 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
       wrapped_lines(outline.heading) + node_names_text(story) + noise_lines_text(spec);
   text += story_lines_text(result, story, outline.lines, wraps);
   text += port_requests_text(result, story, wraps);
-  if (result.work.longest_delay_us > 0 && result.sides.empty())
-    text +=
-        "Threads were delayed, but no delay counts as the cause until `shrink` has confirmed it.\n";
+  if (result.work.longest_delay_us > 0)
+    text += "Threads were delayed. A delay is the cause only if `shrink` confirms it as a RACE.\n";
   if (result.scene && !result.scene->stacks.empty()) {
     const std::string stacks = stacks_text(result.scene->stacks, line_count_max == 0);
     text += "\n" + (wraps ? wrapped_lines(stacks) : stacks);

@@ -1,5 +1,6 @@
 #include "sim/process/kernel/holds.h"
 
+#include "core/check.h"
 #include "sim/process/elf/binary.h"
 #include "sim/process/kernel/kernel.h"
 #include "sim/process/tracer/address_space.h"
@@ -28,6 +29,7 @@ std::vector<const Tracee*> Holds::racing_tasks() const {
 // ---- Orders
 
 void Holds::begin(const Hold& order) {
+  CHECK(order.ordinal > 0 && order.length_us > 0);
   if (order.point.is_call()) {
     call_orders_.emplace(std::pair(order.point, order.ordinal), order);
   } else {
@@ -129,8 +131,9 @@ std::vector<uint64_t> Holds::generated_sites(const Thread& thread) const {
     if (!rests(one)) add(one.order.point.site);
   }
   all.insert(all.end(), scouts_.begin(), scouts_.end());
-  all.resize(std::min(all.size(), kDebugRegisterCount - kernel_.options.yield_points.size() -
-                                      kernel_.options.spins.size()));
+  const size_t taken_count = kernel_.options.yield_points.size() + kernel_.options.spins.size();
+  CHECK(taken_count <= kDebugRegisterCount);
+  all.resize(std::min(all.size(), kDebugRegisterCount - taken_count));
   return all;
 }
 
@@ -219,6 +222,7 @@ bool Holds::ends_turn(Thread& thread) {
   if (is_traced) ++traced_counts_[site->place];
   bool is_held = false;
   for (Aim& one : aims_) {
+    CHECK(one.passes_left > 0, "an aim outlives its hold");
     if (one.order.point.site != site->place || rests(one)) continue;
     if (one.passed_ms != now_ms_) {
       one.quiet_from_ms = std::max(one.quiet_from_ms, std::exchange(one.passed_ms, now_ms_) + 1);
@@ -253,6 +257,7 @@ void Holds::hold_at_site(Thread& thread, const Aim& aim) {
 }
 
 void Holds::on_held(Thread& thread, const Hold& order, int64_t until_ns, int64_t ordered_ms) {
+  CHECK(until_ns > kernel_.now_ns(), "a hold takes time");
   kernel_.queues.let_go_first(thread);
   if (order.is_traced) {
     traced_ends_ns_.insert(until_ns);

@@ -138,6 +138,10 @@ void ThreadQueues::check_invariants() const {
     const int tid = thread->tid;
     ready_count += thread->place.is_ready;
     futex_count += thread->futex.has_value();
+    const auto in_line = line_.find(thread->place.ticket);
+    CHECK(thread->place.is_ready ? in_line != line_.end() && in_line->second == thread.get()
+                                 : thread->place.ticket == 0,
+          "thread {} has a wrong ticket", tid);
     if (!thread->task || changed_.contains(thread->first_tid)) continue;
     // A thread is ready, or else is due when its sleep, its delay or its wait ends.
     const int64_t due_ns = due_ns_of(*thread);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/check.h"
 #include "core/draw.h"
 #include "sim/plan/plan.h"
 #include "sim/programs/search/delay_plans.h"
@@ -229,6 +230,7 @@ void find_sides(Shrinker& shrinker, Cause& race) {
   } else {
     race.sides = sides;
   }
+  CHECK(std::ranges::any_of(race.sides, &RaceSide::is_held), "a race has a held side");
 }
 
 Cause test_other_causes(Shrinker& shrinker) {
