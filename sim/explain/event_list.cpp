@@ -44,10 +44,7 @@ class EventList {
  public:
   EventList(const std::vector<MainEvent>& events, const EventKinds& kinds,
             const Chronicle& chronicle, const EventListStyle& style)
-      : events_(events), kinds_(kinds), style_(style) {
-    for (size_t host = 0; host < chronicle.lanes.size(); ++host)
-      names_[to_string(Who::node(host + 1))] = chronicle.lanes[host].name;
-  }
+      : events_(events), kinds_(kinds), style_(style), names_(chronicle.node_names()) {}
 
   std::string text(const std::vector<size_t>& chosen) const {
     std::map<size_t, std::vector<size_t>> lines;  // for each chosen event: those that it stands for
@@ -81,9 +78,8 @@ class EventList {
   std::string line(size_t position, const std::vector<size_t>& folded) const {
     const MainEvent& event = events_[position];
     std::string words = event.text;
-    if (event.who.kind == Who::kFault) words = with_given_names(words, names_);
     const std::string time = fmt::format("{:>7} ms  ", ms_of(position));
-    const std::string who = printable(with_given_names(to_string(event.who), names_)) + ":";
+    const std::string who = printable(name_of(event.who, names_)) + ":";
     std::string unbroken;  // replaces the end of the text once that is wrapped
     if (!folded.empty()) {
       const bool is_earlier = folded.front() < position;
@@ -104,7 +100,7 @@ class EventList {
   const std::vector<MainEvent>& events_;
   const EventKinds& kinds_;
   const EventListStyle& style_;
-  GivenNames names_;
+  const NodeNames names_;
 };
 
 }  // namespace

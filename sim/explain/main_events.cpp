@@ -113,14 +113,14 @@ class Teller {
       const bool is_mild = traits.group == FaultGroup::kSlow ||
                            traits.group == FaultGroup::kClients || fault.kind() == TAKE_SNAPSHOT;
       const bool is_minor = is_random && (is_mild || traits.waits_for_call);
-      add(moment, {Who::kFault}, fault_action_text(fault), {Source::kFault, fault.kind()},
-          is_minor ? rank::kConsequence + 1 : rank::kPlot,
+      add(moment, {Who::kFault}, fault_action_text(fault, chronicle_.node_names()),
+          {Source::kFault, fault.kind()}, is_minor ? rank::kConsequence + 1 : rank::kPlot,
           is_random || is_mild ? kOftenNews : kAlwaysNews);
     }
     for (const Fault& fault : spec_.plan) {
       if (is_random || result_.violation || begun.contains(fault.id())) continue;
       add({VirtualTime(result_.sim_time), kLastOrder}, {Who::kFault},
-          fmt::format("has not happened: {}, {}", fault_action_text(fault),
+          fmt::format("has not happened: {}, {}", fault_action_text(fault, chronicle_.node_names()),
                       trigger_text(fault.trigger())),
           {Source::kMissedFault, 0}, rank::kConsequence, kOftenNews);
     }

@@ -3,18 +3,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 
 #include "sim/explain/layout.h"
 
 namespace tally::sim {
 namespace {
 
-GivenNames given_names(const Story& story) {
-  GivenNames names;
+NodeNames given_names(const Story& story) {
+  NodeNames names;
   for (const TraceLine& line : story.lines()) {
-    if (is_node_name_line(line))
-      names[to_string(Who::node(line.targets[0] + 1))] = line.effects[0].text;
+    if (!is_node_name_line(line)) continue;
+    while (names.size() <= line.targets[0])
+      names.push_back(node_name(static_cast<uint32_t>(names.size()), {}));
+    names[line.targets[0]] = line.effects[0].text;
   }
   return names;
 }
@@ -59,15 +60,9 @@ const TraceLine* wrong_answer_among(const std::vector<TraceLine>& lines, const R
 
 }  // namespace
 
-std::string with_given_names(std::string_view text, const GivenNames& names) {
-  std::string named;
-  while (!text.empty()) {
-    const std::string word(text.substr(0, std::max<size_t>(1, text.find_first_of(" ,;()'"))));
-    const auto name = names.find(word);
-    named += name == names.end() ? word : name->second;
-    text.remove_prefix(word.size());
-  }
-  return named;
+std::string name_of(Who who, const NodeNames& names) {
+  return who.kind == Who::kNode ? node_name(static_cast<uint32_t>(who.number - 1), names)
+                                : to_string(who);
 }
 
 TraceLine node_name_line(VirtualTime at, uint32_t host, std::string name) {
@@ -83,20 +78,20 @@ bool is_node_name_line(const TraceLine& line) {
 
 std::string node_names_text(const Story& story) {
   std::string text;
-  const GivenNames by_text = given_names(story);
-  std::vector<std::pair<std::string, std::string>> names(by_text.begin(), by_text.end());
-  std::ranges::stable_sort(names, {}, [](const auto& one) { return one.first.size(); });
-  for (const auto& [number, name] : names)
-    text += fmt::format("{}{} is {}", text.empty() ? "" : ", ", number, name);
+  const NodeNames names = given_names(story);
+  for (uint32_t host = 0; host < names.size(); ++host) {
+    if (names[host] != node_name(host, {}))
+      text += fmt::format("{}n{} is {}", text.empty() ? "" : ", ", host + 1, names[host]);
+  }
   return text.empty() ? text : wrapped("", text + ".");
 }
 
 std::string story_lines_text(const RunResult& result, const Story& story,
                              const std::vector<TraceLine>& lines, bool wraps) {
   constexpr size_t kWidthMax = 20;
-  const GivenNames names = given_names(story);
+  const NodeNames names = given_names(story);
   size_t width = 9;
-  for (const auto& [number, name] : names) width = std::clamp(name.size(), width, kWidthMax);
+  for (const std::string& name : names) width = std::clamp(name.size(), width, kWidthMax);
   const TraceLine* wrong = wrong_answer_among(lines, result);
   std::string all;
   for (const TraceLine& line : lines) {
@@ -105,13 +100,11 @@ std::string story_lines_text(const RunResult& result, const Story& story,
       all += fmt::format("{:{}}{} (--all shows them)\n", "", width + 16, text);
       continue;
     }
-    std::string who = with_given_names(to_string(line.who), names);
-    if (line.who.kind == Who::kFault) {
+    std::string who = name_of(line.who, names);
+    if (line.fault_id) {
       // The label of a fault stands in for the column's "fault".
-      if (line.fault_id) who = line.fault_label();
-      TraceLine unlabelled = line;
-      unlabelled.fault_id.reset();
-      text = with_given_names(unlabelled.text(), names);
+      who = line.fault_label();
+      text = TraceLine{.words = line.named_words, .kind = line.kind}.text();
     }
     if (&line == wrong) text += "    <- wrong answer";
     const std::string prefix =

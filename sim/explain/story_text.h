@@ -3,18 +3,16 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "sim/explain/explain.h"
+#include "sim/plan/plan.h"
 
 namespace tally::sim {
 
-using GivenNames = std::map<std::string, std::string>;  // by "n1"
-// Replaces only whole words, so that a path such as /data/n1 stays.
-std::string with_given_names(std::string_view text, const GivenNames& names);
+// As to_string(), but a node has the user's name.
+std::string name_of(Who who, const NodeNames& names);
 
 // The trace line from which a story learns the name of a host.
 TraceLine node_name_line(VirtualTime at, uint32_t host, std::string name);

@@ -83,8 +83,11 @@ std::string trigger_text(const Trigger& trigger);
 // Returns a text that describes a fault, such as "fault 3: crash n2 for 400 ms". Used in traces and
 // reports.
 std::string fault_text(const Fault& fault);
-// The same without its number.
-std::string fault_action_text(const Fault& fault);
+// What the user calls the nodes, by their hosts. All others are n1, n2 and so on.
+using NodeNames = std::vector<std::string>;
+std::string node_name(uint32_t host, const NodeNames& names);
+// The same as fault_text(), without the number.
+std::string fault_action_text(const Fault& fault, const NodeNames& names = {});
 // Such as "5.12 ms".
 std::string delay_text(int64_t length_us);
 // The length of DELAY_THREADS, BUSY or SLOW_LOOPBACK.
@@ -92,7 +95,8 @@ inline int64_t delay_us_of(const Fault& fault) {
   return fault.has_by_us() ? fault.by_us() : 1000 * fault.by_ms();
 }
 // Describes the targets or the peers of a fault, such as "the leader, 2 random followers".
-std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets);
+std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets,
+                         const NodeNames& names = {});
 
 // Returns a sentence that says what the network does to one particular message. For example, it may
 // say that the first append message from n1 to n2 after 1204 ms is lost.

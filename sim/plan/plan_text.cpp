@@ -32,8 +32,8 @@ std::string rot_text(const Fault& fault) {
   return fault.aim() == Fault::INTERRUPTED_WRITE ? what + " of an interrupted write" : what;
 }
 
-std::string target_text(const Target& target) {
-  if (target.has_node()) return fmt::format("n{}", target.node());
+std::string target_text(const Target& target, const NodeNames& names) {
+  if (target.has_node()) return node_name(static_cast<uint32_t>(target.node() - 1), names);
   switch (target.role()) {
     case LEADER: return "the leader";
     case FOLLOWER: return "a follower";
@@ -208,13 +208,14 @@ std::string steps_text(const Fault& fault) {
 }
 
 // Describes what the fault does and for how long, such as "pause n2 for 400 ms".
-std::string action_text(const Fault& fault) {
+std::string action_text(const Fault& fault, const NodeNames& names) {
   const StepSeen& step = fault.trigger().when().step();
   const bool is_at_known_node =
       step.has_node() && fault.target_size() == 1 && fault.target(0).role() == SUBJECT;
-  const std::string target =
-      is_at_known_node ? fmt::format("n{}", step.node()) : targets_text(fault.target());
-  std::string peer = fault.peer_size() > 0 ? targets_text(fault.peer()) : "the rest";
+  const std::string target = is_at_known_node
+                                 ? node_name(static_cast<uint32_t>(step.node() - 1), names)
+                                 : targets_text(fault.target(), names);
+  std::string peer = fault.peer_size() > 0 ? targets_text(fault.peer(), names) : "the rest";
   if (fault.clients()) peer += " and from the clients";
   const std::string duration = duration_text(fault);
   const std::string and_crash = fault.restart() ? ", and cut its power" + duration : "";
@@ -302,6 +303,8 @@ std::string action_text(const Fault& fault) {
     case NO_DESCRIPTORS: return fmt::format("let {} run out of descriptors{}", target, duration);
     case RESET_CLIENTS: return "reset the connections of all clients to " + target;
     case MOVE_ADDRESS:
+      if (!fault.has_period_ms())
+        return fmt::format("give {} a new address at each restart{}", target, duration);
       return fmt::format("move {} to a new address, and let the old one be dead{}", target,
                          duration);
     case FOREIGN_NODE:
@@ -338,11 +341,16 @@ std::string action_text(const Fault& fault) {
 
 }  // namespace
 
-std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets) {
+std::string node_name(uint32_t host, const NodeNames& names) {
+  return host < names.size() ? names[host] : fmt::format("n{}", host + 1);
+}
+
+std::string targets_text(const google::protobuf::RepeatedPtrField<Target>& targets,
+                         const NodeNames& names) {
   std::string text;
   std::set<Role> described;
   for (const Target& target : targets) {
-    std::string words = target_text(target);
+    std::string words = target_text(target, names);
     const Role role = target.role();
     if (target.has_role() && (role == FOLLOWER || role == RANDOM_FOLLOWER)) {
       if (!described.insert(role).second) continue;
@@ -386,8 +394,8 @@ std::string fault_text(const Fault& fault) {
   return fmt::format("fault {}: {}", fault.id(), fault_action_text(fault));
 }
 
-std::string fault_action_text(const Fault& fault) {
-  std::string text = action_text(fault);
+std::string fault_action_text(const Fault& fault, const NodeNames& names) {
+  std::string text = action_text(fault, names);
   if (fault.trigger().first_start()) text += ", during the first start";
   if (fault.sent_arrive()) text += ", but let messages in flight arrive";
   if (restarts_at_once(fault)) text += ", with an immediate restart";

@@ -29,9 +29,10 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
   if (run.narrator.is_enabled()) programs_.narrator = &run.narrator;
   programs_.story = run.story;
   for (const auto& node : nodes_.all) all_hosts_.push_back(node.get());
+  node_names_ = programs_.node_names();
   if (Chronicle* chronicle = run.narrator.chronicle()) {
     for (const auto& node : nodes_.all)
-      chronicle->lanes[node->number()].name = printable(setup.host_name(node->number()));
+      chronicle->lanes[node->number()].name = node_names_[node->number()];
   }
   clients_ = !setup.templates.empty() ? make_template_clients(programs_, run.clients, nodes_)
              : setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)

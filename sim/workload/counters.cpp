@@ -87,30 +87,17 @@ std::string describe_operation(const Operation& operation) {
 
 }  // namespace
 
-FailureText spell_out_operations(std::string_view reason, const History& history,
-                                 const std::vector<size_t>& culprits) {
-  std::map<size_t, size_t> mentions;  // the operations, by their places in `reason`
-  for (const size_t index : culprits) {
-    const std::string told = checker::describe(history[index]);
-    for (size_t at = reason.find(told); at != reason.npos; at = reason.find(told, at + 1))
-      mentions[at] = index;
-  }
+FailureText spell_out_operations(const CheckResult& checked, const History& history) {
   FailureText text;
-  size_t done = 0;
-  for (const auto& [at, index] : mentions) {
-    const bool begins_line = at > done && reason[at - 1] == ' ';
-    text += std::string(reason.substr(done, at - done - (begins_line ? 1 : 0)));
-    const std::string words = describe_operation(history[index]);
-    text += begins_line ? FailureText::sentence(words, "") : words;
-    done = at + checker::describe(history[index]).size();
-  }
-  return text + std::string(reason.substr(done));
+  for (const auto& [words, operation] : checker::parts_of_reason(checked, history))
+    text += operation ? FailureText::sentence(describe_operation(history[*operation]), "") : words;
+  return text;
 }
 
 std::optional<Violation> disorder_in(const History& history, RunResult& result) {
   const CheckResult checked = check_history(history, CheckOptions{});
   if (checked.verdict == CheckResult::Verdict::kOk) return std::nullopt;
-  const FailureText text = spell_out_operations(checked.reason, history, checked.culprits);
+  const FailureText text = spell_out_operations(checked, history);
   if (checked.verdict == CheckResult::Verdict::kViolation)
     return Violation{Oracle::kLinearizability, "no order explains what clients saw", text, 0,
                      checked.culprits};

@@ -90,10 +90,8 @@ class CounterWorkload final : public Workload {
 // changes the verdict in `result`.
 std::optional<Violation> disorder_in(const History& history, RunResult& result);
 
-// Makes `reason`, an error message from the linearizability checker, easier to read. The message
-// mentions client operations in a terse notation, and this function spells them out in words,
-// each on a new line. `culprits` holds the indexes of these operations in `history`.
-FailureText spell_out_operations(std::string_view reason, const History& history,
-                                 const std::vector<size_t>& culprits);
+// The checker's reason has operations in a terse notation. This spells them out in words, each on a
+// new line.
+FailureText spell_out_operations(const CheckResult& checked, const History& history);
 
 }  // namespace tally::sim

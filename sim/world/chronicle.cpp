@@ -53,6 +53,13 @@ void Chronicle::record_standing(VirtualTime at, const Host& host, const SimNetwo
   spans.push_back({at, standing, term});
 }
 
+std::vector<std::string> Chronicle::node_names() const {
+  std::vector<std::string> names;
+  names.reserve(lanes.size());
+  for (const Lane& lane : lanes) names.push_back(lane.name);
+  return names;
+}
+
 void Chronicle::record_note(VirtualTime at, const Host& host, const Note& note) {
   if (!accompanies_requests(note.kind)) reports.push_back({moment(at), host.number(), note});
 }

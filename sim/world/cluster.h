@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/plan/plan.h"
 #include "sim/world/digest.h"
 #include "sim/world/host.h"
 #include "sim/world/oracles.h"
@@ -42,6 +43,7 @@ class Cluster {
 
   // Complete after start().
   const Hosts& hosts() const { return all_hosts_; }
+  const NodeNames& node_names() const { return node_names_; }
   virtual Oracles& oracles() = 0;
 
   // ---- The course of a run
@@ -128,6 +130,7 @@ class Cluster {
 
   const RunEnv run_;
   Hosts all_hosts_;
+  NodeNames node_names_;
   bool is_over_ = false;
 };
 

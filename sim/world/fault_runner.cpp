@@ -23,7 +23,7 @@ bool contains(const std::vector<Value>& values, Value value) {
 // trace, such as " (n1)". If the fault has peers as well, the text says which nodes have which
 // role, as in " (the leader = n1; a follower = n2)". Returns an empty string if there are no roles.
 std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
-                       const std::vector<uint32_t>& peers) {
+                       const std::vector<uint32_t>& peers, const NodeNames& names) {
   std::string text;
   const auto add_side = [&](const google::protobuf::RepeatedPtrField<Target>& side,
                             const std::vector<uint32_t>& numbers) {
@@ -31,9 +31,9 @@ std::string roles_text(const Fault& fault, const std::vector<uint32_t>& targets,
                                       [](const Target& target) { return target.has_role(); });
     if (!has_role || numbers.empty()) return;
     if (!text.empty()) text += "; ";
-    if (fault.peer_size() > 0) text += targets_text(side) + " = ";
+    if (fault.peer_size() > 0) text += targets_text(side, names) + " = ";
     for (size_t i = 0; i < numbers.size(); ++i) {
-      text += fmt::format("{}n{}", i == 0 ? "" : ", ", numbers[i] + 1);
+      text += (i == 0 ? "" : ", ") + node_name(numbers[i], names);
     }
   };
   add_side(fault.target(), targets);
@@ -118,24 +118,27 @@ void FaultRunner::begin(size_t position) {
   }
   const bool is_only_crash = effective && traits_of(fault.kind()).damages_disk &&
                              takes_down(fault) && damage_count_ == damage_count_before;
-  std::string text;
-  if (env_.narrator.is_enabled()) {
+  const auto words = [&](const NodeNames& names) {
+    if (!env_.narrator.is_enabled()) return std::string();
     const Fault named = with_known_subject(fault, state.subject);
-    text = fault_action_text(named) + roles_text(named, state.targets, state.peers) +
-           step_text(position);
-    for (size_t i = 0; effective && i < unaffected.size(); ++i) {
-      text += fmt::format("{} n{}", i == 0 ? "; this has no effect on" : ",", unaffected[i] + 1);
-    }
+    std::string text = fault_action_text(named, names) +
+                       roles_text(named, state.targets, state.peers, names) +
+                       step_text(position, names);
+    if (!effective) return text + " (had no effect)";
+    for (size_t i = 0; i < unaffected.size(); ++i)
+      text += (i == 0 ? "; this has no effect on " : ", ") + node_name(unaffected[i], names);
     if (is_only_crash) text += "; nothing is damaged, so this is only a power loss";
-    if (lacks_leader && effective) {
-      text += "; no node leads, so the fault hits the node with the highest term";
-    }
-  }
+    if (lacks_leader) text += "; no node leads, so the fault hits the node with the highest term";
+    return text;
+  };
+  const std::string text = words({});
   env_.narrator.write_line({.at = env_.queue.now(),
                             .who = {Who::kFault},
-                            .words = text + (effective ? "" : " (had no effect)"),
+                            .words = text,
                             .targets = effective ? state.targets : std::vector<uint32_t>(),
-                            .fault_id = fault.id()});
+                            .fault_id = fault.id(),
+                            .named_words = words(env_.cluster.node_names()),
+                            .steps = steps_of(position)});
   if (!effective) {
     ++no_effect_count_;
     return;
@@ -287,11 +290,13 @@ void FaultRunner::end(size_t position) {
   record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
   if (env_.narrator.is_enabled()) {
+    const Fault named = with_known_subject(fault, state.subject);
     env_.narrator.write_line({.at = env_.queue.now(),
                               .who = {Who::kFault},
-                              .words = fault_action_text(with_known_subject(fault, state.subject)),
+                              .words = fault_action_text(named),
                               .kind = TraceLine::kFaultEnd,
-                              .fault_id = fault.id()});
+                              .fault_id = fault.id(),
+                              .named_words = fault_action_text(named, env_.cluster.node_names())});
   }
   switch (traits_of(fault.kind()).scope) {
     case FaultScope::kMessages: env_.network.remove_filter(position); break;
@@ -323,12 +328,17 @@ void FaultRunner::stop() {
   for (const auto& host : env_.hosts) set_disk_faults(*host);
 }
 
+std::string FaultRunner::Hit::text(const NodeNames& names) const {
+  return fault_action_text(as_it_has_hit(fault, fault.kind(), targets, peers, {}), names);
+}
+
 std::vector<FaultRunner::Hit> FaultRunner::hits_since(VirtualTime since) const {
   std::vector<Hit> hits;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const FaultState& state = fault_states_[position];
     if (!state.begun || state.ended_at.value_or(since) < since) continue;
-    hits.push_back({env_.plan[position], state.targets, state.affected_links});
+    hits.push_back(
+        {env_.plan[position], state.targets, state.affected_links, state.peers, state.begun_at});
   }
   return hits;
 }

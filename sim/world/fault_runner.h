@@ -99,6 +99,10 @@ class FaultRunner {
     const Fault& fault;
     const std::vector<uint32_t>& targets;
     const std::vector<bool>& links;
+    const std::vector<uint32_t>& peers;
+    VirtualTime begun_at;
+
+    std::string text(const NodeNames& names) const;
   };
   // Returns those that had not ended at the time `since`.
   std::vector<Hit> hits_since(VirtualTime since) const;
@@ -185,7 +189,8 @@ class FaultRunner {
   // ---- fault_steps.cpp
   bool waits_for(size_t position, const Host& host, const NodeStep& step,
                  const StepCounts::Passage& passage) const;
-  std::string step_text(size_t position) const;
+  std::string step_text(size_t position, const NodeNames& names) const;
+  std::vector<std::pair<Who, std::string>> steps_of(size_t position) const;
 
   // ---- fault_runner.cpp: lets faults act on hosts and links
   void choose_links(size_t position);

@@ -64,24 +64,37 @@ bool FaultRunner::waits_for(size_t position, const Host& host, const NodeStep& s
           std::ranges::count(fault.target(), NOTED_PEER, &Target::role) == 0);
 }
 
-std::string FaultRunner::step_text(size_t position) const {
+// Those that step_text() names.
+std::vector<std::pair<Who, std::string>> FaultRunner::steps_of(size_t position) const {
+  const FaultState& state = fault_states_[position];
+  if (!state.passage || !state.subject) return {};
+  const Who who = Who::node(*state.subject + 1);
+  std::vector steps = {std::pair(who, steps_.name(state.passage->step))};
+  const StepType type = state.passage->type;
+  if (env_.plan[position].trigger().after_ms() == 0 && type != StepType::kReport &&
+      type != StepType::kSocket)
+    steps.emplace_back(who, steps_.name(state.passage->after));
+  return steps;
+}
+
+std::string FaultRunner::step_text(size_t position, const NodeNames& names) const {
   const FaultState& state = fault_states_[position];
   if (!state.passage || !state.subject) return {};
   const std::string& name = steps_.name(state.passage->step);
-  const uint32_t node = *state.subject + 1;
+  const std::string node = node_name(*state.subject, names);
   const int64_t after_ms = env_.plan[position].trigger().after_ms();
   const std::string delay = after_ms > 0 ? fmt::format("{} ms", after_ms) : "right";
   if (const Risk* risk = find_risk(name))
-    return fmt::format(", {} after {} on n{}", delay, risk->text, node);
+    return fmt::format(", {} after {} on {}", delay, risk->text, node);
   if (after_ms > 0 || state.passage->type == StepType::kReport)
-    return fmt::format(", {} after n{}'s step '{}'", delay, node, name);
+    return fmt::format(", {} after {}'s step '{}'", delay, node, name);
   if (state.passage->type == StepType::kSocket)
-    return fmt::format(", before n{}'s step '{}'", node, name);
+    return fmt::format(", before {}'s step '{}'", node, name);
   const std::string& last = steps_.name(state.passage->after);
-  if (last.empty()) return fmt::format(", at n{}'s first step '{}'", node, name);
+  if (last.empty()) return fmt::format(", at {}'s first step '{}'", node, name);
   return env_.hosts[*state.subject]->can_wait_at_step()
-             ? fmt::format(", between n{}'s steps '{}' and '{}'", node, last, name)
-             : fmt::format(", in n{}'s step '{}', after '{}'", node, name, last);
+             ? fmt::format(", between {}'s steps '{}' and '{}'", node, last, name)
+             : fmt::format(", in {}'s step '{}', after '{}'", node, name, last);
 }
 
 Trigger FaultRunner::named_trigger(size_t position) const {

@@ -130,13 +130,15 @@ void FaultRunner::cancel_fault(size_t position, const std::string& reason) {
   if (!env_.narrator.is_enabled() || fault.trigger().when().step().has_pick() ||
       waits_for_risk(fault))
     return;
-  env_.narrator.write_line(
-      {.at = env_.queue.now(),
-       .who = {Who::kFault},
-       .words =
-           fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
-                       fault_action_text(fault), trigger_text(fault.trigger()), reason),
-       .fault_id = fault.id()});
+  const auto words = [&](const NodeNames& names) {
+    return fmt::format("{} (never triggered): it would have begun {}, but that did not happen {}",
+                       fault_action_text(fault, names), trigger_text(fault.trigger()), reason);
+  };
+  env_.narrator.write_line({.at = env_.queue.now(),
+                            .who = {Who::kFault},
+                            .words = words({}),
+                            .fault_id = fault.id(),
+                            .named_words = words(env_.cluster.node_names())});
 }
 
 // Some faults begin only when a condition holds, such as "a leader exists". This function returns

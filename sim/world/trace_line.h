@@ -86,6 +86,9 @@ struct TraceLine {
   // Empty unless a program has written some of the line before `at`. See output_pieces.h.
   std::vector<Piece> pieces = {};
   std::optional<int64_t> fault_id = {};  // of the planned fault that `words` describes
+  std::string named_words = {};          // of such a line: with the user's names for the nodes
+  // The steps at which that fault begins, and who has taken them.
+  std::vector<std::pair<Who, std::string>> steps = {};
 
   void move_to(const StoryPlace& place) {
     at = place.at;

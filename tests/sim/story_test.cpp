@@ -423,7 +423,7 @@ TEST(Explain, DescribesOperationsInWordsNotBySequenceNumber) {
   history[1].return_ns = 505'923'557;
   const CheckResult checked = check_history(history, CheckOptions{});
   ASSERT_EQ(checked.verdict, CheckResult::Verdict::kViolation);
-  const std::string text = spell_out_operations(checked.reason, history, checked.culprits).text();
+  const std::string text = spell_out_operations(checked, history).text();
   expect_contains_all(text,
                       {"client 0's read of c0 (answered 0, 885.000 to 902.033 ms)",
                        "client 1's increment of c0 by 1, not above 50 (answered 1, 502.528 to "});

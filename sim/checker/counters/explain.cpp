@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <map>
+
 #include "core/text.h"
 
 namespace tally::sim::checker {
@@ -75,6 +77,25 @@ std::string describe(const Operation& op) {
   const std::string times = open_ended ? fmt::format("[{}, ...)", op.invoke_ns)
                                        : fmt::format("[{}, {}]", op.invoke_ns, *op.return_ns);
   return fmt::format("client {} seq {} ({}, {})", op.client, op.sequence, action, times);
+}
+
+std::vector<ReasonPart> parts_of_reason(const CheckResult& result, const History& history) {
+  const std::string& reason = result.reason;
+  std::map<size_t, size_t> mentions;  // the operations, by their places
+  for (const size_t index : result.culprits) {
+    const std::string told = " " + describe(history[index]);
+    for (size_t at = reason.find(told); at != reason.npos; at = reason.find(told, at + 1))
+      mentions[at] = index;
+  }
+  std::vector<ReasonPart> parts;
+  size_t done = 0;
+  for (const auto& [at, index] : mentions) {
+    parts.push_back({reason.substr(done, at - done)});
+    parts.push_back({describe(history[index]), index});
+    done = at + 1 + parts.back().words.size();
+  }
+  parts.push_back({reason.substr(done)});
+  return parts;
 }
 
 std::string describe_list(const History& history, const std::vector<uint32_t>& indexes) {

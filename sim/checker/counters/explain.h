@@ -17,6 +17,14 @@ std::string quoted(std::string_view name);
 // numbers are the times of the operation's invocation and return, in nanoseconds.
 std::string describe(const Operation& op);
 
+// A part of the reason of a verdict: words, or the place at which it describes an operation.
+struct ReasonPart {
+  std::string words;
+  std::optional<size_t> operation = {};  // its position in the history
+};
+// For those who lay the operations out, or have other words for them. No part ends with a space.
+std::vector<ReasonPart> parts_of_reason(const CheckResult& result, const History& history);
+
 // An increment can set a lower and an upper bound for the counter's new value. This function
 // returns the bounds of `op` in the form "[lower, upper]". A missing bound is printed as -inf or
 // inf.

@@ -72,13 +72,9 @@ std::string result_json(const sim::JepsenHistory& history, const sim::TextCheck&
 
 // The reason for a counter is prose, in which each operation gets a line of its own.
 std::string counter_reason_text(const CheckResult& result, const History& history) {
-  std::string reason = result.reason;
-  for (const size_t index : result.culprits) {
-    const std::string told = " " + sim::checker::describe(history[index]);
-    for (size_t at = 0; (at = reason.find(told, at)) != std::string::npos;) reason[at] = '\n';
-  }
   std::string text = "  ";
-  for (const char letter : reason) text += letter == '\n' ? "\n    " : std::string(1, letter);
+  for (const auto& [words, operation] : sim::checker::parts_of_reason(result, history))
+    text += operation ? "\n    " + words : words;
   return text + "\n";
 }
 

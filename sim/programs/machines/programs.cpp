@@ -42,6 +42,13 @@ Who Programs::who(uint32_t number) const {
   return number < node_count() ? Who::node(number + 1) : Who::client(number - node_count());
 }
 
+NodeNames Programs::node_names() const {
+  NodeNames names;
+  for (uint32_t number = 0; number < node_count(); ++number)
+    names.push_back(printable(setup.host_name(number)));
+  return names;
+}
+
 std::string Programs::name_of(Who who) const {
   if (who.kind != Who::kNode || !setup.has_project()) return to_string(who);
   return fmt::format("{} ({})", printable(setup.host_name(who.number - 1)), to_string(who));

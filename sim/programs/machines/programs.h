@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "sim/explain/properties.h"
+#include "sim/plan/plan.h"
 #include "sim/programs/config/cluster_file.h"
 #include "sim/programs/findings/findings.h"
 #include "sim/world/host.h"
@@ -49,6 +50,7 @@ struct Programs {
   uint32_t node_count() const { return static_cast<uint32_t>(setup.nodes.size()); }
   // `number` is that of the machine.
   Who who(uint32_t number) const;
+  NodeNames node_names() const;
   // For verdicts. People know the nodes of a project by their services, as in "db (n1)".
   std::string name_of(Who who) const;
   void say(Who who, std::string_view text, TraceLine::Kind kind = TraceLine::kPlain) const;

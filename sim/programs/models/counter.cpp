@@ -68,7 +68,7 @@ class CounterModel final : public Model {
   Checked check(const CallHistory& history, const Circumstances& /*circumstances*/) const override {
     const History counters = operations_of(history);
     CheckResult result = check_history(counters, CheckOptions{});
-    const FailureText text = spell_out_operations(result.reason, counters, result.culprits);
+    const FailureText text = spell_out_operations(result, counters);
     result.reason = text.text();
     Checked checked = name_disorder(result, counters, history);
     for (Finding& finding : checked.findings) {

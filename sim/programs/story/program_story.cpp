@@ -128,24 +128,22 @@ void weigh_faults(const std::vector<TraceLine>& lines, std::vector<Interest>& in
         if (is_program_start(lines[j])) interests[j] = Interest::kEssential;
       }
     }
-    for (const auto& [step, position] : last_prints) {
-      if (line_has(line.words, fmt::format("'{}'", step.second)) &&
-          line_has(line.words, to_string(step.first) + "'s")) {
-        interests[position] = Interest::kEssential;
-      }
+    for (const auto& step : line.steps) {
+      if (last_prints.contains(step)) interests[last_prints.at(step)] = Interest::kEssential;
     }
   }
 }
 
-bool is_quoted(const TraceLine& line, std::string_view verdict) {
+bool is_quoted(const TraceLine& line, const FailureText& verdict) {
   constexpr size_t kComparedBytes = 200;  // verdicts shorten lines
-  return is_error(line) &&
-         verdict.find(trimmed(line.words).substr(0, kComparedBytes)) != verdict.npos;
+  return is_error(line) && std::ranges::any_of(verdict.evidence, [&](const FailureText::Line& one) {
+           return line_has(one.quote, trimmed(line.words).substr(0, kComparedBytes));
+         });
 }
 
 // Keeps the error that the verdict quotes, and the near end of a stack trace beside it. The rest of
 // that burst is a greeting or a crash dump.
-void focus_on_quoted_error(const std::vector<TraceLine>& lines, std::string_view verdict,
+void focus_on_quoted_error(const std::vector<TraceLine>& lines, const FailureText& verdict,
                            std::vector<Interest>& interests) {
   constexpr size_t kNearMax = 6;
   size_t error = lines.size();
@@ -245,7 +243,7 @@ void add_removals(const RunResult& result, std::vector<TraceLine> all, bool is_s
 
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
                                      const std::function<bool(const TraceLine&)>& is_involved,
-                                     size_t count_max, std::string_view verdict,
+                                     size_t count_max, const FailureText& verdict,
                                      VirtualTime ready_at) {
   std::ranges::stable_sort(
       lines, {}, [](const TraceLine& line) { return std::pair(line.event, !line.is_fault()); });
@@ -278,8 +276,8 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
              line.who == Who::client(one.client);
     });
   };
-  lines = program_story(std::move(lines), is_involved, line_count_max,
-                        result.violation->message.text(), VirtualTime(result.test_begin));
+  lines = program_story(std::move(lines), is_involved, line_count_max, result.violation->message,
+                        VirtualTime(result.test_begin));
   if (line_count_max > 0) {
     drop_idle_phases(result.violation->oracle, story, lines);
     join_requests(result.requests, lines);

@@ -16,7 +16,7 @@ namespace tally::sim {
 // An error that `verdict` quotes is always among the lines. The boot has ended at `ready_at`.
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
                                      const std::function<bool(const TraceLine&)>& is_involved,
-                                     size_t count_max, std::string_view verdict = {},
+                                     size_t count_max, const FailureText& verdict = {},
                                      VirtualTime ready_at = {});
 
 // See Subject::outline.

@@ -130,7 +130,9 @@ TEST(ProgramStory, KeepsTheErrorThatTheVerdictQuotes) {
     lines.push_back(printed(event, 1, "error: " + std::string(event, 'x')));
   }
   const auto none = [](const TraceLine& /*line*/) { return false; };
-  EXPECT_THAT(story_texts(program_story(lines, none, 4, "n1 exits: error: log")),
+  EXPECT_THAT(story_texts(program_story(
+                  lines, none, 4,
+                  "n1 exits" + FailureText::quoting("", std::vector<std::string>{"error: log"}))),
               Contains("| error: log"));
 }
 
