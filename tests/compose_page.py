@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Runs docs/guides/compose.md, for `./dev check --full`. servers/images.py stands in for Docker."""
 
-import os
 import shlex
 import sys
 import unittest
@@ -11,25 +10,44 @@ import testing
 
 PAGE = TOP / "docs/guides/compose.md"
 LABEL = "console compose"
-ELSEWHERE = """mkdir other && cp -r app cluster.txtpb images.tar found/*.capsule other
+ELSEWHERE = """cd ../shop && mkdir other && cp -r app cluster.txtpb images.tar found/*.capsule other
 rm cluster.txtpb && cd other && set -- *.capsule
 PATH=${PATH%%:*} tallysim replay $1 | grep -c 'has changed\\|^FAILED'"""
 
 
-@testing.needs("docker-compose", "redis-server", "/usr/lib/postgresql/15", "python:psycopg2",
-               "python:redis")
+BUGS = {"one-connection": "error: (server closed the connection|terminating connection|connection a)",
+        "pid-file": "a server is already running"}
+FIND = """tallysim sweep --cluster cluster.txtpb --env BUG={0} --seeds 1..100 --jobs 1 \\
+    --stop-at-first --out {0} >/dev/null 2>&1
+tallysim shrink {0}/*.capsule --for 2m --out {0}.txtpb >/dev/null 2>&1
+tallysim explain {0}.txtpb 2>&1 | tr -s ' \\n' ' '"""
+
+
+@testing.needs("docker-compose", "nginx", "redis-server", "/usr/lib/postgresql/15",
+               "python:psycopg2", "python:redis")
 class ComposePageTest(unittest.TestCase):
+    def outputs(self, commands: list[str]) -> list[str]:
+        docker = shlex.join([sys.executable, "-B", str(TOP / "tests/servers/images.py")])
+        tallysim = shlex.join([*testing.without_network(), str(testing.BIN / "tallysim")])
+        examples = shlex.quote(str(TOP / "examples"))
+        setup = f"""docker() {{ {docker} "$@"; }}
+            mkdir bin && printf '#!/bin/sh\\nexec %s "$@"\\n' {shlex.quote(tallysim)} >bin/tallysim
+            chmod +x bin/tallysim && PATH=$PWD/bin:$PATH
+            export XDG_CACHE_HOME=${{PWD%/*}}/cache
+            cp -r {examples}/payments {examples}/shop . && cd shop"""
+        return outputs_of([setup, *commands], seconds=1200)[1:]
+
     def test_the_page_shows_real_output(self) -> None:
         page = PAGE.read_text("utf-8")
-        docker = shlex.join([sys.executable, "-B", str(TOP / "tests/servers/images.py")])
-        setup = f"""docker() {{ {docker} "$@"; }}
-            PATH={shlex.quote(os.environ["TALLY_BIN_DIR"])}:$PATH
-            export XDG_CACHE_HOME=${{PWD%/*}}/cache
-            cp -r {shlex.quote(str(TOP / "examples/payments"))} . && cd payments"""
         commands = commands_of(page, LABEL)
-        _, *outputs, elsewhere = outputs_of([setup, *commands, ELSEWHERE], seconds=1200)
+        *outputs, elsewhere = self.outputs([*commands, ELSEWHERE])
         self.assertEqual(elsewhere, "1\n")
         self.assertFalse(outdated(PAGE, with_output(page, LABEL, commands, outputs, NUMBERS)))
+
+    def test_the_other_bugs_of_the_shop_are_found_and_told(self) -> None:
+        _, *stories = self.outputs(["docker save -o images.tar shop", *map(FIND.format, BUGS)])
+        for words, story in zip(BUGS.values(), stories):
+            self.assertRegex(story, "(kill|stop) (database|web) .*" + words)
 
 
 if __name__ == "__main__":

@@ -94,6 +94,18 @@ def needs(*names):
     return decorate
 
 
+@functools.cache
+def without_network():
+    """Returns the words that run a command in an empty network namespace.
+
+    Simulated services have private addresses, which must mean nothing on this computer.
+    """
+    words = shutil.which("unshare"), "--net", *(["--map-current-user"] if os.geteuid() else [])
+    if not words[0] or subprocess.run([*words, "true"], check=False).returncode:
+        skip("it needs a network namespace")
+    return words
+
+
 def can_plant_bugs():
     """tools/dev/planted.py links with the objects that Ninja has built in build/release."""
     return BUILD == (TOP / "build/release").resolve() and (BUILD / "build.ninja").exists()

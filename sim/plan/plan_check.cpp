@@ -254,10 +254,10 @@ PlanError messages_error(const Fault& fault) {
 PlanError amount_error(const Subject& subject, const Fault& fault) {
   const FaultKind kind = fault.kind();
   PlanError error = time_error("duration_ms", fault.duration_ms(), 0);
-  const bool needs_period = kind == FLAP || kind == CHANGE_MEMBERS ||
-                            (kind == NEW_DISK && !subject.has_wall_clock) ||
-                            kind == ROLLING_RESTART || kind == MOVE_ADDRESS || kind == UPGRADE ||
-                            kind == ASK || fault.has_period_ms();
+  const bool needs_period =
+      kind == FLAP || kind == CHANGE_MEMBERS ||
+      ((kind == NEW_DISK || kind == MOVE_ADDRESS) && !subject.has_wall_clock) ||
+      kind == ROLLING_RESTART || kind == UPGRADE || kind == ASK || fault.has_period_ms();
   if (error.empty() && needs_period) error = time_error("period_ms", fault.period_ms(), 1);
   // Only real programs have a wall clock, which can also go back.
   const bool goes_back = kind == CLOCK_JUMP && subject.has_wall_clock && fault.by_ms() < 0 &&
@@ -269,6 +269,8 @@ PlanError amount_error(const Subject& subject, const Fault& fault) {
   if (kind == SLOW_DISK && (fault.factor() < 1 || fault.factor() > 1'000'000)) {
     return {"needs a factor within 1 .. 1000000", "factor"};
   }
+  if (kind == MOVE_ADDRESS && !subject.has_wall_clock && fault.target_size() != 1)
+    return {"can move only one node at a time", "target"};
   if (kind == SYNC_FAILS && fault.has_file() && subject.has_wall_clock) {
     return {"cannot choose the file of a failed sync among those of real programs", "file"};
   }

@@ -83,6 +83,7 @@ void start_program(Kernel& kernel, int command, const ProgramStart& start) {
     kernel.volume.forget_syncs();
     kernel.mapped_files.clear();
     kernel.memory_limit.forget_inherited();
+    if (kernel.options.container) kernel.number_anew();
     if (start.image) kernel.files.begin_container(start.image, start.directory);
   }
   if (command == 0) kernel.files.set_start_folder(start.directory);
@@ -363,6 +364,11 @@ std::vector<int> Machine::process_threads() const {
 
 CoreFile Machine::write_core(int tid, int signal, const std::string& folder) const {
   return os::write_core(*kernel_, *kernel_->find_thread(tid), signal, folder);
+}
+
+void Machine::set_address(uint32_t number, uint32_t ip) {
+  CHECK(number != kernel_->options.number || kernel_->processes().empty());
+  kernel_->options.addresses.table.at(number) = ip;
 }
 
 void Machine::jump_wall_clock(Duration by) { kernel_->clock->wall_offset_ns += by.count(); }

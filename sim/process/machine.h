@@ -138,6 +138,8 @@ class Machine {
   void slow_loopback(Duration length_max, uint64_t choice);
   // How often it has sent something to itself, slowly or not.
   uint64_t loopback_count() const;
+  // The machine with this number has moved. REQUIRES: if it is this one, nothing runs on it.
+  void set_address(uint32_t number, uint32_t ip);
   // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone, and
   // begin anew after a power loss.
   void jump_wall_clock(Duration by);

@@ -161,6 +161,9 @@ std::optional<uint64_t> ProcessCluster::exposure_to(const Fault& fault,
       case BUSY:
       case SLOW_LOOPBACK:
       case DELAY_THREADS: count += node.delay_count(fault); break;
+      case MOVE_ADDRESS:
+        count += nodes_.services.contains(number) ? nodes_.services.at(number)->move_count() : 0;
+        break;
       case SLOW_DISK:
       case DISK_STALL: count += node.point_count(DiskPoint::kBeforeSync); break;
       default: return std::nullopt;

@@ -105,7 +105,8 @@ class ProcessCluster final : public Cluster {
   std::unique_ptr<ProgramClients> clients_;
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};
-  VirtualTime deadline_{};  // of the phase
+  VirtualTime deadline_{};             // of the phase
+  bool awaits_health_checks_ = false;  // the first ones after the deadline
   VirtualTime healed_at_{};
   std::optional<Program> setup_machine_;
   std::optional<Errand> setup_;

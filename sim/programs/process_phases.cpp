@@ -40,6 +40,7 @@ void ProcessCluster::on_event(const Event& event) {
 void ProcessCluster::after_event() {
   write_cores_if_due();
   if (phase_ <= Phase::kComeUp) release_services();
+  if (awaits_health_checks_) on_deadline();
   while (is_complete()) {
     is_over_ = phase_ == Phase::kLastWork;
     if (is_over_) return;
@@ -105,6 +106,7 @@ void ProcessCluster::enter(Phase phase) {
   const ClusterSetup& setup = programs_.setup;
   const VirtualTime now = programs_.now();
   phase_ = phase;
+  awaits_health_checks_ = false;
   const VirtualTime last_entered_at = std::exchange(entered_at_, now);
   deadline_ = now + (phase < Phase::kTest ? setup.set_up_step_max() : setup.recovers_within);
   switch (phase) {
@@ -171,7 +173,9 @@ void ProcessCluster::enter(Phase phase) {
       run_.faults.schedule();
       return begin_clients();
     case Phase::kActions: heal(); break;
-    case Phase::kLastWork: return clients_->probe();  // they watch the time themselves
+    case Phase::kLastWork:
+      for (const auto& node : nodes_.all) node->on_cluster_recovered();
+      return clients_->probe();  // they watch the time themselves
   }
   if (!is_complete()) run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
 }
@@ -303,6 +307,15 @@ void ProcessCluster::on_deadline() {
   if (programs_.now() < deadline_ || phase_ == Phase::kLastWork || is_complete()) return;
   if (phase_ == Phase::kTest) return enter(Phase::kActions);
   if (phase_ == Phase::kActions) return enter(Phase::kRejoin);
+  // The time is that of the services, and their health checks may notice later.
+  awaits_health_checks_ = std::ranges::any_of(nodes_.services, [&](const auto& one) {
+    return !setup_ && one.second->awaits_health_check(deadline_);
+  });
+  if (awaits_health_checks_) return;
+  if (phase_ < Phase::kTest) {
+    for (const auto& [number, service] : nodes_.services) service->give_up_on_health();
+    if (is_complete()) return;
+  }
   if (phase_ == Phase::kRejoin) {
     bool has_new_disk = false;
     for (ServerRole* node : nodes_.servers) has_new_disk |= node->replace_if_damaged();

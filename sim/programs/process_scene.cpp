@@ -97,7 +97,9 @@ std::optional<Scene> ProcessCluster::find_scene() const {
   if (also_hangs && scene.stacks.empty()) scene.stacks = scene_of_hanging_test().stacks;
   const std::vector<Stack>& delayed = nodes_.records.delays.stacks;
   // Without a known cause, any thread may matter.
-  if (delayed.empty() && violation->oracle == Oracle::kTest && scene.stacks.size() <= 1) {
+  const bool may_race = programs_.setup.server_count() == 0 || nodes_.records.delays.longest_us > 0;
+  if (may_race && delayed.empty() && violation->oracle == Oracle::kTest &&
+      scene.stacks.size() <= 1) {
     for (Stack& stack : nodes_.test->stacks_at(scene.at)) {
       if (scene.stacks.empty() || stack.thread != scene.stacks[0].thread)
         scene.stacks.push_back(std::move(stack));

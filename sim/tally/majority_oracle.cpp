@@ -106,7 +106,8 @@ bool MajorityOracle::is_fit(const RaftHost& host) const {
 
 void MajorityOracle::exclude_faults() {
   std::vector<Watched>& hosts = suspicion_->hosts;
-  for (const auto& [fault, targets, links] : run_.faults.hits_since(suspicion_->since)) {
+  for (const auto& [fault, targets, links, peers, begun_at] :
+       run_.faults.hits_since(suspicion_->since)) {
     // A leader takes no writes while it hands over, and this operator asks again and again.
     if (fault.kind() == TRANSFER && fault.has_period_ms()) suspicion_->fit = 0;
     for (const uint32_t number : targets) {

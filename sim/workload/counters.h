@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "core/counter/history.h"
+#include "sim/checker/checker.h"
 #include "sim/plan/subject.h"
 #include "sim/workload/extra_execution.h"
 #include "sim/world/oracles.h"

@@ -81,7 +81,7 @@ class Conformance(unittest.TestCase):
         made = self.compare([PROGRAMS / "static_probe", "faults"], ["/static", "faults"])
         for name, peer in (("files", ""), ("processes", ""), ("sockets", "127.0.0.1"),
                            ("sockets", "n2"), ("datagrams", ""), ("inotify", ""),
-                           ("terminals", "")):
+                           ("terminals", ""), ("sigio", "")):
             made |= self.compare([*PYTHON, HERE / f"probe_{name}.py", "127.0.0.1"],
                                  [*PYTHON, f"/probes/probe_{name}.py", peer],
                                  "machines=2" if peer == "n2" else "machines=1")

@@ -222,8 +222,9 @@ def releases_with_cluster_files(folder="programs"):
     return releases_with(folder)
 
 
-def last_result(verb, *words, cwd=None):
-    said = run(BINARIES / "tallysim", verb, "--json", *words, codes=(0, 1, 4), cwd=cwd).stdout
+def last_result(verb, *words, cwd=None, prefix=()):
+    said = run(*prefix, BINARIES / "tallysim", verb, "--json", *words, codes=(0, 1, 4),
+               cwd=cwd).stdout
     return json.loads(said.splitlines()[-1])
 
 
@@ -332,20 +333,23 @@ def check_project(name):
     for release in releases_with_cluster_files("projects"):
         with tempfile.TemporaryDirectory() as folder:
             home = shutil.copytree(release / "projects" / name, pathlib.Path(folder, name))
+            alone = ()
             if (home / "compose.yaml").exists():
                 add_compose_images(home)
-            replayed = last_result("replay", home / "found/seed-1.capsule")
+                alone = testing.without_network()
+            replayed = last_result("replay", home / "found/seed-1.capsule", prefix=alone)
             expect(replayed["outcome"] == "reproduced", replayed)
-            result = last_result("run", home / "found/story-1.txtpb")
+            result = last_result("run", home / "found/story-1.txtpb", prefix=alone)
             expect(result["verdict"] == "ok" and "as expected" in result["reason"], result)
             check_merge(home / "found", 1)
             arguments = facts_of(release)["projects"][name]
-            run(BINARIES / "tallysim", "sweep", "--junit", "junit.xml", *arguments, codes=(1,),
-                cwd=home)
+            run(*alone, BINARIES / "tallysim", "sweep", "--junit", "junit.xml", *arguments,
+                codes=(1,), cwd=home)
             cases = junit_cases(home / "junit.xml")
             expect(includes(cases, junit_cases(home / "found/junit.xml")), cases)
             if arguments[-1] == "cluster.txtpb":
-                summary = last_result("sweep", *arguments[:-1], "known.txtpb", cwd=home)
+                summary = last_result("sweep", *arguments[:-1], "known.txtpb", cwd=home,
+                                      prefix=alone)
                 expect(any(summary["known"].values()) and not summary["violations"], summary)
 
 

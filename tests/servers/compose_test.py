@@ -5,11 +5,10 @@ import json
 import os
 import re
 import shutil
-import subprocess
 
-from images import folder
+from images import folder, programs
 from projects import COMPLETE, REDIS, ProjectTest, after, mount, once, staying
-from simulated import BIN, ENOUGH_SEEDS, testing
+from simulated import ENOUGH_SEEDS, testing
 from toys import fault
 
 TELL = {"bin/tell": '#!/bin/sh\necho "$@"\n'}
@@ -68,7 +67,7 @@ class ProgramTest(ProjectTest):
                                  {"type": "tmpfs", "target": "/u", "read_only": True}]),
             top={"networks": {"n": {"name": "n", "enable_ipv6": True, "ipam": {}}}})
         self.assertIn("ignored: depends_on.restart, deploy.resources.limits.cpus, "
-                      "healthcheck.retries, networks.enable_ipv6, runtime, sysctls, the limit of "
+                      "networks.enable_ipv6, runtime, sysctls, the limit of "
                       "restart, the options of tmpfs, volumes.read_only ", self.error(0) + " ")
 
     def test_a_cluster_has_up_to_32_nodes(self):
@@ -163,17 +162,15 @@ class LifeTest(ProjectTest):
         pauses = {later - at for at, later in zip(times[9:], times[10:])}
         self.assertEqual({round(pause, -2) for pause in pauses}, {500})
 
-    def test_a_start_period_gives_more_time(self):
-        script = "[ -e /was ] && sleep 45; :>/was; :>/t/up"
-        for more, code in ({}, 1), ({"start_period": "1m30s"}, 0):
-            self.project(web=staying(script, tmpfs=["/t"],
-                                     healthcheck={"test": ["CMD", "ls", "/t/up"]} | more))
-            self.said(hit("KILL"), codes=(code,))
-        self.project(a=staying(script, tmpfs=["/t"], healthcheck={"test": ["CMD", "ls", "/t/up"]}),
-                     b=staying(healthcheck={"test": ["CMD", "ls"], "start_period": "1m30s"}))
-        self.said(hit("KILL"), codes=(1,))
-        self.project(web=staying(healthcheck={"test": ["CMD", "sleep", "15"]}))
-        self.assertIn("`healthcheck.timeout` gives it more time", self.error())
+    def test_each_start_numbers_its_processes_anew(self):
+        self.project(web=staying("echo $$ $(cat /pid 2>/dev/null); echo $$ >/pid"))
+        self.assertEqual(self.said(hit("KILL")), ["100", "100 100"])
+
+    def test_root_can_choose_another_root(self):
+        self.images({"jail/" + name: content for name, content in programs("sh", "cat").items()}
+                    | programs("chroot") | {"jail/f": "inner\n", "f": "outer\n"})
+        self.project(a=once("chroot /jail sh -c 'cat /f ../../f; cd -P /bin; pwd -P'; cat /f"))
+        self.assertEqual(self.said(), ["inner", "inner", "/bin", "outer"])
 
     def test_any_jsonl_file_has_assertions(self):
         line = json.dumps({"antithesis_assert": {"assert_type": "unreachable", "id": "no"}})
@@ -240,74 +237,6 @@ class ExitAfterFaultTest(ProjectTest):
                               self.end(hit(kind), 0))
         self.project(a=once("sleep 0.2", restart="always"))
         self.assertIn("a exits with the code 0, and `restart` starts it again", self.end("", 0))
-
-
-class NetworkTest(ProjectTest):
-    def test_all_names_lead_to_their_service(self):
-        names = "db box host alias db.net linked shop-db-1 client0 web-2 extra"
-        self.project(
-            client0=once(f"for n in {names}; do getent ahostsv4 $n | (read a b; echo $a); done",
-                         links=["db:linked"], extra_hosts=["extra=127.0.0.9"]),
-            db=once("sleep 1; echo $HOSTNAME", container_name="box", hostname="host",
-                    networks={"net": {"aliases": ["alias"]}}), web=staying(scale=2))
-        self.assertEqual(self.said(),
-                         ["127.1.0.2"] * 7 + ["127.1.0.1", "127.1.0.4", "127.0.0.9", "host"])
-
-    def test_a_name_means_the_nearest_service(self):
-        def asks(**keys):
-            return once("echo $HOSTNAME $(getent ahostsv4 db | while read a b c; do "
-                        "[ $b = STREAM ] && echo $a; done)", **keys)
-        self.project(a=staying(networks={"one": {"aliases": ["db"]}}),
-                     b=staying(networks={"two": {"aliases": ["db"]}}),
-                     c=asks(networks={"one": None}), d=asks(networks={"two": None}),
-                     e=asks(networks={"one": None}, links=["b:db"]),
-                     f=asks(networks={"one": None}, extra_hosts=["db=127.0.0.9"]))
-        self.assertCountEqual(self.said(),
-                              ["c 127.1.0.1", "d 127.1.0.2", "e 127.1.0.2", "f 127.0.0.9"])
-
-    def test_a_service_gets_an_address_of_its_network(self):
-        ranges = {"one": {"subnet": "127.7.0.0/16", "gateway": "127.7.0.2"},
-                  "two": {"subnet": "127.8.0.0/16", "ip_range": "127.8.5.0/24"}}
-        self.project(top={"networks": {n: {"ipam": {"config": [c]}} for n, c in ranges.items()}},
-                     **{n: once("getent ahostsv4 $HOSTNAME | (read a b; echo $a)",
-                                networks={n: None}) for n in ranges})
-        self.assertCountEqual(self.said(), ["127.7.0.3", "127.8.5.2"])
-
-    def check_addresses(self, net, *prefix):
-        self.project(a=REDIS | {"networks": {"n": {"ipv4_address": f"{net}.2"}}},
-                     b=once(f"sleep 1; exec <>/dev/tcp/{net}.2/6379; echo client info >&0; cat"))
-        done = subprocess.run([*prefix, BIN / "tallysim", "run", "--cluster", "compose.json",
-                               "--scenario", "no-faults", "--trace", "text"], cwd=self.folder,
-                              capture_output=True, text=True, check=True)
-        self.assertRegex(done.stdout, rf"addr={net}.3:\d+ laddr={net}.2:6379")
-
-    def test_32_nodes_talk_to_listeners_at_any_ipv6_address(self):
-        self.python("""
-            listener = socket.create_server(("::", 7000), family=socket.AF_INET6,
-                                            dualstack_ipv6=True)
-            print("is up")
-            while True:
-                time.sleep(0.4)
-                print("goes on")
-                if ID % 2:
-                    ask(IPS[ID], "hello")
-                else:
-                    peer, address = listener.accept()
-                    print("hears", address[0])
-                    peer.close()
-            """, "")
-        self.nodes('run: "/usr/bin/python3 -S {here}/node.py {id} {ips}"', count=32,
-                   top='model: "none" survives: [KILL, PARTITION]')
-        self.assertRegex(self.trace(), r"n32 +\| hears ::ffff:127.1.0.31\n")
-        self.check_sharing("cluster.txtpb", range(1, 4))
-
-    def test_fixed_addresses(self):
-        self.check_addresses("127.7.1")
-
-    def test_private_addresses_need_no_real_network(self):
-        if subprocess.run(["unshare", "-rn", "true"], check=False).returncode:
-            self.skipTest("it needs a network namespace")
-        self.check_addresses("10.0.1", "unshare", "-rn")
 
 
 class VolumeTest(ProjectTest):

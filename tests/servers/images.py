@@ -2,13 +2,14 @@
 """Makes small container images from the programs of this computer.
 
 As a program, it stands in for `docker build` and `docker save -o FILE`, with an image that has
-what the Dockerfile of examples/ci or examples/payments would install.
+what the Dockerfile of an example would install.
 """
 
 import gzip
 import hashlib
 import io
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -19,6 +20,9 @@ import tarfile
 OCI = "application/vnd.oci.image."
 USERS = {"etc/passwd": "root:x:0:0::/root:/bin/sh\nstore:x:70:71::/var/store:/bin/sh\n",
          "etc/group": "root:x:0:\nstore:x:71:\nstaff:x:50:other,store\n"}
+BASE_PACKAGES = ("base-files", "bash", "coreutils", "dash", "findutils", "grep", "hostname",
+                 "libc-bin", "mawk", "sed", "tzdata", "util-linux")
+LEFT_OUT = r"^/(proc|sys|dev)/|^/usr/share/(doc|man|locale|i18n)/|(?i:llvm)|bitcode|libz3|/etc/apt"
 
 
 def folder(**facts):
@@ -94,23 +98,47 @@ def save_tagged(path, images):
     pathlib.Path(path).write_bytes(tar_of(members | {"manifest.json": json.dumps(manifest)}))
 
 
-def save_payments(path):
-    layer = programs("sh", "rm", "locale", "redis-server", "redis-cli")
-    layer |= {"etc/passwd": "root:x:0:0::/:/bin/sh\npostgres:x:70:70::/:/bin/sh\n",
-              "var/lib/postgresql": folder(uid=70), "usr/bin/python3": link("python3.11")}
-    packages = "psycopg2", "redis", "async_timeout", "deprecated", "packaging", "wrapt"
-    trees = ["lib/postgresql/15", "share/postgresql/15", "lib/python3.11",
-             *(f"lib/python3/dist-packages/{name}" for name in packages)]
-    files = [pathlib.Path("/usr/bin/python3.11"), pathlib.Path("/usr/share/zoneinfo/UTC"),
-             *(one for tree in trees for one in pathlib.Path("/usr", tree).rglob("*")
-               if one.is_file() and not re.search("llvm|bitcode|/config-|/test/", str(one)))]
-    code = [one for one in files if one.suffix == ".so" or one.parent.name == "bin"]
-    listed = subprocess.run(["ldd", *code], capture_output=True, text=True, check=False).stdout
-    files += map(pathlib.Path, sorted(set(re.findall(r"(/\S+) \(0x", listed))))
-    layer |= {str(one)[1:]: {"content": one.read_bytes(), "mtime": int(one.stat().st_mtime)}
-              for one in files}
-    search_path = "PATH=/usr/lib/postgresql/15/bin:/usr/bin:/bin"
-    save_tagged(path, {"payments:latest": (layer, {"Env": [search_path]})})
+def output_of(*words):
+    return subprocess.run(words, capture_output=True, text=True, check=False).stdout
+
+
+def files_of_packages(packages):
+    """Returns the paths of installed packages, of all that they need, and of what they have made."""
+    needed = output_of("apt-cache", "depends", "--recurse", "--installed", "--important",
+                       *BASE_PACKAGES, *packages)
+    listed = output_of("dpkg-query", "--listfiles", *re.findall(r"(?m)^[a-z0-9].*", needed))
+    paths = {pathlib.Path(one) for one in re.findall(r"(?m)^/.*", listed)}
+    for one in list(paths):
+        if one.parent == pathlib.Path("/etc") or one.name == "alternatives":
+            paths.update(one.rglob("*"))
+        elif one.suffix == ".py":
+            paths.update(one.parent.glob(f"__pycache__/{one.stem}.*"))
+    paths.update(one for one in pathlib.Path("/usr/bin").iterdir()
+                 if one.is_symlink() and "alternatives" in str(one.readlink()))
+    paths.update(map(pathlib.Path, ("/etc/passwd", "/etc/group", "/etc/ld.so.cache",
+                                    "/etc/nsswitch.conf", "/var/run", "/var/lock")))
+    return paths
+
+
+def save_debian(path, tag, packages, trees=(), **config):
+    """Saves an image as a Dockerfile would make it that installs these. They must be installed."""
+    paths = files_of_packages(packages)
+    for tree in map(pathlib.Path, trees):
+        paths.update([tree, *tree.rglob("*")])
+    paths = {one.parent.resolve() / one.name for one in paths if os.path.lexists(one)}
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w") as tar:
+        for one in sorted(paths):
+            if one.name and not re.search(LEFT_OUT, str(one)):
+                tar.add(one, str(one)[1:], recursive=False)
+    save_tagged(path, {f"{tag}:latest": (out.getvalue(), config)})
+
+
+def save_example(path, name):
+    """Follows the Dockerfile of examples/payments or examples/shop."""
+    text = (pathlib.Path(__file__).parents[2] / "examples" / name / "Dockerfile").read_text()
+    packages = re.search(r"--no-install-recommends \\\n(.*)", text)[1].split()
+    save_debian(path, name, packages, Env=re.findall("ENV (.*)", text))
 
 
 def save_redis(path):
@@ -119,4 +147,7 @@ def save_redis(path):
 
 
 if __name__ == "__main__" and sys.argv[1:3] == ["save", "-o"]:
-    (save_payments if sys.argv[4:] == ["payments"] else save_redis)(sys.argv[3])
+    if sys.argv[4:] in (["payments"], ["shop"]):
+        save_example(*sys.argv[3:])
+    else:
+        save_redis(sys.argv[3])

@@ -15,7 +15,7 @@ COMPLETE = """echo '{"antithesis_setup": {"status": "complete"}}' >$ANTITHESIS_S
 @functools.cache
 def base():
     return USERS | programs("bash", "sh", "sleep", "cat", "id", "getent", "flock", "mv", "sync",
-                            "ls", "redis-server", "tail")
+                            "ls", "redis-server", "tail", "dd", "od")
 
 
 def once(script, **keys):
@@ -37,6 +37,10 @@ def mount(source, target, **keys):
 
 @testing.needs("redis-server")
 class ProjectTest(ContainerTest):
+    def setUp(self):
+        super().setUp()
+        self.prefix = testing.without_network()
+
     def images(self, files=None, **config):
         save_tagged(self.folder / "images.tar", {"app:latest": (base() | (files or {}), config)})
 

@@ -48,6 +48,8 @@ def example(name):
 
 @unittest.skipUnless(platform.machine() == "x86_64", "real programs need x86-64")
 class ClusterTest(unittest.TestCase):
+    prefix = ()  # of each command line
+
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
 
@@ -59,8 +61,8 @@ class ClusterTest(unittest.TestCase):
 
     def sim(self, *arguments, codes=(0,), programs=BIN, **how):
         """Runs tallysim in the test's folder, and returns its output with long lines whole."""
-        done = subprocess.run([programs / "tallysim", *map(str, arguments)], cwd=self.folder,
-                              capture_output=True, text=True, check=False, **how)
+        done = subprocess.run([*self.prefix, programs / "tallysim", *map(str, arguments)],
+                              cwd=self.folder, capture_output=True, text=True, check=False, **how)
         output = done.stdout + done.stderr
         self.assertIn(done.returncode, codes, output[-3000:])
         return unwrapped(output)

@@ -367,7 +367,7 @@ check_libraft() { verb_foreign; }
 check_servers() {
   need_servers "simulate more servers" "${packages_test[@]}" "${packages_servers[@]}" \
     "${packages_zookeeper[@]}" "${packages_postgresql[@]}" "${packages_dqlite[@]}" \
-    "${packages_scripts[@]}"
+    "${packages_packaged[@]}" "${packages_scripts[@]}"
   if command -v micromamba >/dev/null; then need_conda_servers "${examples_conda[@]}"; fi
   need_unstable
   need "build the flaky tests" default-jdk-headless golang-go rustc
@@ -376,6 +376,8 @@ check_servers() {
     examples/servers/etcd/watch.md
   if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
   TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/compose_page.py
+  if command -v micromamba >/dev/null; then need_conda mongodb mongod; fi
+  python3 -B tests/servers/packaged.py
   [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd
   TALLY_OLD_BIN_DIR=${TALLY_OLD_BIN_DIR:-$top/build/release-75526544/tree/build/release/bin} \
     python3 -B tests/servers/full.py

@@ -3,6 +3,9 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -22,16 +25,17 @@ struct Addresses {
   // line of defence.
   static constexpr uint32_t kFirst = 0x7f01'0001;
 
-  // These two undo each other, even for an address that no machine has.
+  // These two undo each other, even for an address that leads to no machine.
   uint32_t ip_of(uint32_t machine) const {
     if (table.empty()) return kFirst + machine;
     return machine < table.size() ? table[machine] : machine;
   }
   uint32_t machine_at(uint32_t ip) const {
     if (table.empty()) return ip - kFirst;
-    const auto found = std::ranges::find(table, ip);
-    return found == table.end() ? ip : static_cast<uint32_t>(found - table.begin());
+    const auto found = static_cast<uint32_t>(std::ranges::find(table, ip) - table.begin());
+    return found == table.size() || apart.contains(found) ? ip : found;
   }
+  bool is_vacant(uint32_t ip) const { return !table.empty() && std::ranges::count(table, ip) == 0; }
 
   bool is_in_network(uint32_t ip) const {
     const auto is_near = [&](uint32_t known) { return ((known ^ ip) & kSubnetMask) == 0; };
@@ -41,6 +45,14 @@ struct Addresses {
   bool is_loopback(uint32_t ip) const { return ip >> 24 == 127 && !is_in_network(ip); }
 
   std::vector<uint32_t> table{};  // by the number of the machine
+  std::set<uint32_t> apart{};     // the machines that share no network with this one
+};
+
+// What a name server knows. Names have small letters, and no dot at their end.
+struct NameDirectory {
+  // Nullopt for a name of the world outside.
+  std::function<std::optional<std::vector<uint32_t>>(const std::string& name)> addresses_of;
+  std::function<std::string(uint32_t ip)> name_of;  // or ""
 };
 
 }  // namespace tally::sim::os

@@ -1,5 +1,5 @@
 // What a service of a compose project has beyond its image. As in Docker, its root outlasts its
-// programs, and all of these end with the first.
+// programs, all of these end with the first, and each start numbers them anew.
 #pragma once
 
 #include <cstdint>

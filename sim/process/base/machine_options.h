@@ -121,9 +121,10 @@ struct MachineOptions {
   uint32_t number = 0;  // in `tcp`
   // Tells apart up to 13 machines that have one number, so that they pick different free ports.
   uint32_t sibling = 0;
-  // The names of all machines, by their numbers. Aliases follow after spaces.
+  // The names in /etc/hosts, by the numbers of the machines, or "". Aliases follow after spaces.
   std::vector<std::string> host_names{};
   os::Addresses addresses{};
+  std::optional<os::NameDirectory> names{};     // for a name server at 127.0.0.11, as in Docker
   std::optional<Container> container{};         // needs an `image`
   std::shared_ptr<os::SharedVolumes> shared{};  // one for all machines; null: its own
   SimTcp* tcp = nullptr;

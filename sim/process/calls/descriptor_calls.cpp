@@ -157,6 +157,18 @@ int64_t lock_range(const Call& call, int number, int command, Address address) {
 
 // ---- Descriptors
 
+// A negative id is that of a group.
+int set_owner(const Call& call, const FilePtr& file, int id) {
+  require(id != INT32_MIN, EINVAL);
+  call.kernel.async_io.set_owner(file, {id < 0 ? F_OWNER_PGRP : F_OWNER_PID, std::abs(id)});
+  return 0;
+}
+
+int owner_id(const Call& call, const FilePtr& file) {
+  const f_owner_ex owner = call.kernel.async_io.settings(file).owner;
+  return owner.type == F_OWNER_PGRP ? -owner.pid : owner.pid;
+}
+
 int64_t sys_fcntl(const Call& call, int number, int command, uint64_t argument) {
   constexpr int kChangeable = O_APPEND | O_NONBLOCK | O_DIRECT | O_NOATIME;
   auto& [file, closes_on_exec] = call.process.descriptor(number);
@@ -169,7 +181,7 @@ int64_t sys_fcntl(const Call& call, int number, int command, uint64_t argument) 
     case F_SETFD: closes_on_exec = value & FD_CLOEXEC; return 0;
     case F_GETFL: return file->flags;
     case F_SETFL:
-      if (value & O_ASYNC) call.kernel.lack("O_ASYNC", EINVAL);
+      call.kernel.async_io.set_on(file, number, value & O_ASYNC);
       file->flags = (file->flags & ~kChangeable) | (value & kChangeable);
       return 0;
     case F_GETLK:
@@ -186,7 +198,17 @@ int64_t sys_fcntl(const Call& call, int number, int command, uint64_t argument) 
       return static_cast<int64_t>(queue.capacity =
                                       std::clamp<size_t>(argument, kPageBytes, 1 << 20));
     }
-    case F_SETOWN:
+    case F_SETOWN: return set_owner(call, file, value);
+    case F_GETOWN: return owner_id(call, file);
+    case F_SETOWN_EX:
+      call.kernel.async_io.set_owner(file, call.task.get<f_owner_ex>(argument));
+      return 0;
+    case F_GETOWN_EX: return call.give(argument, call.kernel.async_io.settings(file).owner);
+    case F_SETSIG:
+      require(argument <= 64, EINVAL);
+      call.kernel.async_io.settings(file).signal = value;
+      return 0;
+    case F_GETSIG: return call.kernel.async_io.settings(file).signal;
     case F_SET_RW_HINT: return 0;
     default: call.kernel.lack(fmt::format("fcntl {}", command), EINVAL);
   }
@@ -201,9 +223,14 @@ int64_t sys_ioctl(const Call& call, int number, uint32_t request, Address argume
       file->flags = (file->flags & ~O_NONBLOCK) | (call.task.get<int>(argument) ? O_NONBLOCK : 0);
       return 0;
     case FIONREAD: return call.give(argument, static_cast<int>(file->readable_bytes()));
-    case FIOASYNC: call.kernel.lack("O_ASYNC", EINVAL);
+    case FIOASYNC:
+      return call.kernel.async_io.set_on(file, number, call.task.get<int>(argument)) ? 0 : -ENOTTY;
     default: break;
   }
+  if (file->type() == S_IFSOCK && (request == FIOSETOWN || request == SIOCSPGRP))
+    return set_owner(call, file, call.task.get<int>(argument));
+  if (file->type() == S_IFSOCK && (request == FIOGETOWN || request == SIOCGPGRP))
+    return call.give(argument, owner_id(call, file));
   if (file->type() == S_IFSOCK && request == TIOCOUTQ) {
     return call.give(argument, static_cast<int>(static_cast<Socket&>(*file).unsent_bytes()));
   }

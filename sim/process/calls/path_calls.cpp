@@ -250,7 +250,13 @@ void add_path_calls(CallTable& table) {
   });
   table.add("getcwd", [](const Call& call, Address out, size_t room) {
     require(call.process.directory->link_count > 0, ENOENT);
-    const std::string path = call.process.directory->path() + '\0';
+    std::string path = call.process.directory->path();
+    if (const InodePtr& root = call.process.user.root) {
+      const std::string top = root->path() + "/";
+      path = (path + "/").starts_with(top) ? "/" + path.substr(std::min(top.size(), path.size()))
+                                           : "(unreachable)" + path;
+    }
+    path += '\0';
     return path.size() > room ? -ERANGE : Buffers(out, room).scatter(call, path);
   });
   table.add("umask", [](const Call& call, mode_t mask) {

@@ -78,12 +78,13 @@ int sys_capset(const Call& call, Address, Address wanted) {
   return drops_all || call.process.user.is_privileged() ? 0 : refuse_call<EPERM>(call);
 }
 
-// Entry scripts change their user with `chroot --userspec=NAME /`.
 int sys_chroot(const Call& call, Address path) {
-  const bool stays =
-      call.process.user.is_privileged() &&
-      call.existing(AT_FDCWD, call.task.read_text(path), 0) == call.kernel.files.root();
-  return stays ? 0 : refuse_call<EPERM>(call);
+  User& user = call.process.user;
+  if (!user.is_privileged()) return refuse_call<EPERM>(call);
+  const InodePtr top = call.existing(AT_FDCWD, call.task.read_text(path), 0);
+  require(top->is_directory(), ENOTDIR);
+  user.root = top == call.kernel.files.root() ? nullptr : top;
+  return 0;
 }
 
 }  // namespace

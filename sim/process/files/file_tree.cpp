@@ -78,7 +78,8 @@ InodePtr FileTree::entry(const InodePtr& directory, const std::string& name) {
 Found FileTree::walk(InodePtr from, std::string_view path, bool follows, const User* user,
                      int& links_left) {
   require(!path.empty(), ENOENT);
-  if (path.starts_with('/')) from = root_;
+  const InodePtr& top = user != nullptr && user->root ? user->root : root_;
+  if (path.starts_with('/')) from = top;
   Found found{from, ".", from};
   for (size_t begin = 0; (begin = path.find_first_not_of('/', begin)) != path.npos;) {
     require(found.inode != nullptr, ENOENT);
@@ -89,7 +90,8 @@ Found FileTree::walk(InodePtr from, std::string_view path, bool follows, const U
     require(end - begin <= NAME_MAX, ENAMETOOLONG);
     found.directory = found.inode;
     found.name = path.substr(begin, end - begin);
-    found.inode = entry(found.directory, found.name);
+    if (found.name != ".." || found.directory != top)
+      found.inode = entry(found.directory, found.name);
     if (!found.inode && user != nullptr) check_missing_name(kernel_, *found.directory, found.name);
     begin = end;
     if (!found.inode || !found.inode->is_link() || (!follows && end == path.size())) continue;

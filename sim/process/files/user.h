@@ -32,6 +32,7 @@ struct User {
   Ids gid{kUserId};
   std::vector<uint32_t> groups{};
   bool keeps_capabilities = false;  // until the next exec
+  InodePtr root{};                  // null unless chroot() has chosen one
 };
 
 }  // namespace tally::sim::os

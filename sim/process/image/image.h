@@ -45,6 +45,8 @@ struct HealthCheck {
   int64_t interval_ns = 0;          // 0 if it is not given
   int64_t timeout_ns = 0;
   int64_t start_period_ns = 0;
+  int64_t start_interval_ns = 0;
+  int64_t retries = 0;
 };
 
 // What a Dockerfile has set.

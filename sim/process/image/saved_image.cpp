@@ -72,8 +72,8 @@ ImageConfig config_in(JsonField json) {
   const auto span = [&](const char* key) {
     return is_absent(health[key]) ? 0 : health[key].get_int64().value();
   };
-  config.health = {texts_in(health["Test"]), span("Interval"), span("Timeout"),
-                   span("StartPeriod")};
+  config.health = {texts_in(health["Test"]), span("Interval"),      span("Timeout"),
+                   span("StartPeriod"),      span("StartInterval"), span("Retries")};
   return config;
 }
 

@@ -7,6 +7,14 @@
 namespace tally::sim::os {
 namespace {
 
+InodePtr find_interpreter(Kernel& kernel, const Process& process, const std::string& path) {
+  kernel.interpreter = path;
+  const User* jailed = process.user.root ? &process.user : nullptr;
+  InodePtr file = kernel.files.find(process.directory, path, true, jailed).inode;
+  require(file != nullptr, ENOENT);
+  return file;
+}
+
 // The interpreter of a script, and its argument if there is one.
 std::vector<std::string> interpreter_words(std::string_view head) {
   const auto trim = [](std::string_view text) {
@@ -33,7 +41,7 @@ std::optional<Executable> read_loader(Kernel& kernel, const Process& process,
   if (path.empty()) return std::nullopt;
   InodePtr file;
   try {
-    file = kernel.files.existing(process.directory, kernel.interpreter = path);
+    file = find_interpreter(kernel, process, path);
   } catch (const Errno&) {
     // A program can name a loader in a folder that the machine hides, such as /tmp.
     struct stat facts {};
@@ -126,7 +134,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
     const std::vector<std::string> words = interpreter_words(head);
     arguments[0] = std::exchange(script, words[0]);
     arguments.insert(arguments.begin(), words.begin(), words.end());
-    file = kernel.files.existing(process.directory, kernel.interpreter = script);
+    file = find_interpreter(kernel, process, script);
   }
   Executable program = read_program(kernel, content);
   program.origin = MappingOrigin::of(file);

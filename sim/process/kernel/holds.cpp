@@ -289,7 +289,8 @@ void Holds::after_call(Thread& thread) {
 void Holds::hold_after_call(Thread& thread, const Hold& order) {
   thread.busy_until_ns = std::max(thread.busy_until_ns, kernel_.now_ns()) + order.length_us * 1000;
   held_after_calls_.insert(&thread);
-  on_held(thread, order, thread.busy_until_ns, 0);
+  on_held(thread, order, thread.busy_until_ns,
+          std::min(ids_from_ms_, std::max<int64_t>(0, now_ms_)));
 }
 
 int64_t Holds::next_end_after_call_ns() {

@@ -38,6 +38,8 @@ class Holds {
   void forget(const Thread& thread) { held_after_calls_.erase(&thread); }
   // For a new start, whose clock may begin anew.
   void forget_holds();
+  // Threads get ids that earlier ones have had, so an order for one of them must not come earlier.
+  void note_new_ids() { ids_from_ms_ = std::max<int64_t>(0, now_ms_ + 1); }
   // Finds the sites of the running programs, so that not each copy of the simulator has to.
   void read_ahead() const;
   // Returns true if the thread is held instead of its turn.
@@ -119,6 +121,7 @@ class Holds {
 
   Kernel& kernel_;
   int64_t now_ms_ = -1;
+  int64_t ids_from_ms_ = 0;
   int64_t awake_from_ms_ = 0;   // no thread has run from then until `now_ms_`
   uint64_t watch_version_ = 1;  // grows when more sites are watched
   uint64_t aim_version_ = 1;

@@ -7,6 +7,7 @@
 
 #include "core/draw.h"
 #include "sim/plan/streams.h"
+#include "sim/process/kernel/async_io.h"
 #include "sim/process/kernel/holds.h"
 #include "sim/process/kernel/mapped_files.h"
 #include "sim/process/kernel/memory_limit.h"
@@ -84,6 +85,7 @@ struct Kernel final : SocketLayer {
   ThreadQueues queues{*this};
   Holds holds{*this};
   Refusals refusals{*this};
+  AsyncIo async_io{*this};
   MappedFiles mapped_files{*this};
   MemoryLimit memory_limit{*this};
 
@@ -106,6 +108,7 @@ struct Kernel final : SocketLayer {
   uint64_t inode_number(OpenFile& file) override;
   uint64_t file_size_max(uint64_t needed) override;
   int refuse(const std::string& what, int error) override { return refusals.add(what, error); }
+  void refuse_host(const std::string& host) override { refusals.add_host(host); }
   void note_disk_trouble() override;
   void note_work() override {
     if (policies().has_exact_time) scheduler.note_progress();
@@ -140,6 +143,8 @@ struct Kernel final : SocketLayer {
 
   // ---- processes.cpp
   int new_id() { return ++last_id_; }
+  // REQUIRES: there are no processes.
+  void number_anew();
   int last_id() const { return last_id_; }
   uint64_t new_memory_id() { return ++memory_count_; }
   std::shared_ptr<Process> add_process(const Heritage& heritage);
@@ -196,7 +201,7 @@ struct Kernel final : SocketLayer {
   std::map<int, std::shared_ptr<Process>> processes_;
   std::vector<std::shared_ptr<Thread>> threads_;
   std::vector<int> ended_tids_;  // Thread::first_tid of those in `threads_` that have ended
-  int last_id_ = kFirstPid - 1;  // of a process or a thread; no id is used twice
+  int last_id_ = kFirstPid - 1;  // of a process or a thread; only number_anew() lowers it
   uint64_t memory_count_ = 0;
 };
 

@@ -46,6 +46,13 @@ rlimit Process::limit(int resource) const {
   }
 }
 
+void Kernel::number_anew() {
+  remove_ended_threads();
+  CHECK(processes_.empty() && threads_.empty());
+  last_id_ = kFirstPid - 1;
+  holds.note_new_ids();
+}
+
 std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
   auto process = std::make_shared<Process>();
   static_cast<Heritage&>(*process) = heritage;

@@ -14,6 +14,12 @@ int Refusals::add(const std::string& what, int error) {
   return -error;
 }
 
+void Refusals::add_host(const std::string& host) {
+  const std::string what = "the host " + host;
+  hosts_[what] = host;
+  add(what, ENETUNREACH);
+}
+
 bool Refusals::is_recent(const Moment& when) const {
   return kernel_.call_count <= when.call_count + 1000 &&
          kernel_.now_ns() <= when.ns + kSecondNs / 10 &&
@@ -42,8 +48,9 @@ std::vector<std::string> Refusals::quoted_in(std::string_view text) const {
     // Other errors, such as EINVAL, have many causes. Go begins each text with a small letter.
     const bool means_lack = error == ENOSYS || error == ENOTSUP || error == EAFNOSUPPORT ||
                             error == EPROTONOSUPPORT || error == ENOPROTOOPT;
-    if ((means_lack || kernel_.policies().reports_all_lacks) &&
-        text.find(std::strerror(error) + 1) != text.npos)
+    const bool quotes_error = (means_lack || kernel_.policies().reports_all_lacks) &&
+                              text.find(std::strerror(error) + 1) != text.npos;
+    if (quotes_error || (hosts_.contains(what) && text.find(hosts_.at(what)) != text.npos))
       quoted.push_back(what);
   }
   return quoted;

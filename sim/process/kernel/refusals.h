@@ -18,6 +18,8 @@ class Refusals {
 
   // Notes that the current call is refused, and returns its result.
   int add(const std::string& what, int error);
+  // The same for a name or an address that is not in the simulated network.
+  void add_host(const std::string& host);
   // The program has learnt of a full or failing disk, which then explains its failure better.
   void note_disk_trouble() { ++disk_trouble_count_; }
   // The program has failed. What it was first refused just before now counts as a lack.
@@ -45,8 +47,9 @@ class Refusals {
   Kernel& kernel_;
   std::map<std::string, Moment> firsts_;
   std::map<std::pair<int, std::string>, uint64_t> counts_by_command_;
-  std::map<std::string, uint64_t> counts_;  // the highest of each in `counts_by_command_`
-  std::map<std::string, int> errors_;       // that the program has got, and not a command
+  std::map<std::string, uint64_t> counts_;    // the highest of each in `counts_by_command_`
+  std::map<std::string, int> errors_;         // that the program has got, and not a command
+  std::map<std::string, std::string> hosts_;  // by their keys in `counts_`
   uint64_t disk_trouble_count_ = 0;
 };
 

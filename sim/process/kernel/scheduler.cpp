@@ -72,7 +72,9 @@ int64_t Scheduler::coarse_polling_ns() {
   // A loop that reads the clock makes a call only after its last reading.
   const int64_t count = kernel_.clock->readings_left < 0 ? kClockReadingsPerTurn : 1;
   busy_call_count_ += count;
-  const int64_t excess = std::max(++idle_call_count_ - 2000, busy_call_count_ - 300'000);
+  // A start may search a long path for thousands of modules, as that of RabbitMQ does.
+  const int64_t busy_count_max = missed_file_count_ > 10'000 ? 5'000'000 : 300'000;
+  const int64_t excess = std::max(++idle_call_count_ - 2000, busy_call_count_ - busy_count_max);
   return std::clamp<int64_t>(excess, 0, 20'000) * 50;
 }
 
@@ -95,7 +97,9 @@ int64_t Scheduler::answer_call(Thread& thread) {
   thread.call_key = draw(thread.call_number, first <= INT32_MAX ? first : 0);
   const int64_t result = kernel_.calls.answer(kernel_, thread);
   if (known_calls_.size() == kKnownCallsMax) known_calls_.clear();
-  if (known_calls_.insert(thread.call_key).second) idle_call_count_ = 0;
+  if (!known_calls_.insert(thread.call_key).second) return result;
+  idle_call_count_ = 0;
+  if (result == -ENOENT) ++missed_file_count_;
   return result;
 }
 
@@ -124,6 +128,7 @@ int64_t Scheduler::find_ready_threads() {
     const int64_t next_timer_ns = kernel_.expire_timers();
     const uint64_t moved_before = moved_count_;
     kernel_.calls.complete_requests(kernel_);
+    kernel_.async_io.send_signals();
     queues.note_due();
     queues.for_each_retry([this](Thread& thread) { try_to_finish(thread); });
     bool has_signalled = false;
@@ -282,7 +287,7 @@ int64_t Scheduler::run(int64_t until_ns) {
       if (std::exchange(waits_for_shared_lock_, false))
         next_ns = std::min(next_ns, kernel_.now_ns() + 2'000'000);
       if (watches_shared_files_) next_ns = std::min(next_ns, kernel_.now_ns() + 20'000'000);
-      busy_call_count_ = idle_call_count_ = 0;
+      busy_call_count_ = missed_file_count_ = idle_call_count_ = 0;
       return std::min(
           {kernel_.holds.next_end_after_call_ns(), kernel_.sockets->loopback.next_arrival_ns(),
            at_next_tick(kernel_, std::min(next_ns, kernel_.volume.next_write_back_ns()))});

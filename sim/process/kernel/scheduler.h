@@ -96,6 +96,7 @@ class Scheduler {
   bool watches_shared_files_ = false;   // for good
 
   int64_t busy_call_count_ = 0;               // since all threads last waited
+  int64_t missed_file_count_ = 0;             // since then; different ones
   int64_t idle_call_count_ = 0;               // since then, or since a call made progress
   std::unordered_set<uint64_t> known_calls_;  // see Thread::call_key; a new call is progress
   uint64_t polling_call_count_ = 0;           // of all calls that were slowed down

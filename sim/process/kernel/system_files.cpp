@@ -73,10 +73,8 @@ std::string passwd_text(const std::string& home) {
 std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
   const MachineOptions& options = kernel.options;
   std::string hosts = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
-  const auto count = static_cast<uint32_t>(options.host_names.size());
-  for (uint32_t line = 0; line < count; ++line) {
-    // Of the replicas of a service, containers are not all to find the same one first.
-    const uint32_t number = options.container && options.number % 2 == 1 ? count - 1 - line : line;
+  for (uint32_t number = 0; number < options.host_names.size(); ++number) {
+    if (options.host_names[number].empty()) continue;
     hosts += fmt::format("{} {}\n", ip_text(options.addresses.ip_of(number)),
                          options.host_names[number]);
   }
@@ -98,10 +96,12 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
       // localhost has both addresses. IPv4 comes first, for clients that try only one.
       {"/etc/host.conf", "multi on\n"},
       {"/etc/gai.conf", "precedence ::ffff:0:0/96 100\n"},
-      {"/etc/resolv.conf", "nameserver 127.0.0.1\n"},
+      {"/etc/resolv.conf",
+       options.names ? "nameserver 127.0.0.11\noptions ndots:0\n" : "nameserver 127.0.0.1\n"},
       // Without `dns`, Go ignores even the name servers that a test has made itself.
-      {"/etc/nsswitch.conf", fmt::format("passwd: files\ngroup: files\nhosts: files{}\n",
-                                         options.policies.has_workstation_defaults ? " dns" : "")},
+      {"/etc/nsswitch.conf",
+       fmt::format("passwd: files\ngroup: files\nhosts: files{}\n",
+                   options.policies.has_workstation_defaults || options.names ? " dns" : "")},
       {"/etc/passwd", passwd_text("/data")},
       {"/etc/group", "root:x:0:\nuser:x:1000:\n"},
       {"/etc/machine-id", fmt::format("{:032x}\n", options.number + 1)},

@@ -4,6 +4,7 @@
 #include <bit>
 
 #include "sim/process/sockets/interfaces.h"
+#include "sim/process/sockets/name_server.h"
 #include "sim/process/sockets/socket.h"
 #include "sim/process/sockets/socket_layer.h"
 #include "sim/world/sim_udp.h"
@@ -166,7 +167,10 @@ void Socket::send_udp(Parcel datagram, SocketName to) {
                                             .tos = datagram.tos});
   }
   if (from.ip == 0) from.ip = to.ip == own_ip() ? own_ip() : INADDR_LOOPBACK;
-  if (Socket* receiver = find_receiver(to, from)) {
+  if (is_name_server(kernel_, to)) {
+    if (std::optional<std::string> answer = answer_query(kernel_, datagram.bytes))
+      take_datagram({std::move(*answer), {}, to, from.ip, 0, 64, 0});
+  } else if (Socket* receiver = find_receiver(to, from)) {
     datagram.sender = from;
     datagram.to_ip = to.ip;
     if (receiver->has_room_for(datagram))

@@ -6,6 +6,7 @@
 #include <climits>
 
 #include "core/check.h"
+#include "sim/process/sockets/name_server.h"
 #include "sim/process/sockets/socket_layer.h"
 #include "sim/world/sim_tcp.h"
 #include "sim/world/sim_udp.h"
@@ -101,11 +102,21 @@ void Socket::use_wire(TcpSocket wire) {
   CHECK(!has_wire());
   wire_ = wire;
   kernel_.sockets->by_wire_[wire] = this;
+  if (!is_listening) {
+    local = name_of(kernel_, kernel_.options.tcp->local_address(wire));
+    peer = name_of(kernel_, kernel_.options.tcp->remote_address(wire));
+  }
   apply_options();
   kernel_.sockets->poller_->watch(wire, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
-  if (is_listening) return;
-  local = name_of(kernel_, kernel_.options.tcp->local_address(wire));
-  peer = name_of(kernel_, kernel_.options.tcp->remote_address(wire));
+}
+
+bool Socket::lacks_neighbour() const {
+  return peer && !kernel_.options.tcp->remote_machine(wire_) &&
+         kernel_.options.addresses.is_vacant(peer->ip);
+}
+
+int Socket::error_of(TcpStatus status) const {
+  return status == TcpStatus::kTimedOut && lacks_neighbour() ? EHOSTUNREACH : errno_of(status);
 }
 
 void Socket::close_wire() {
@@ -217,11 +228,15 @@ int Socket::connect(SocketName name) {
       if (name.ip == 0 && local.version == IpVersion::k4) name.version = local.version;
       if (name.ip == 0) name.ip = INADDR_LOOPBACK;
       require_version(name);
-      require_route(local.ip, name.ip);
+      if (has_connections() && is_name_server(kernel_, name))
+        kernel_.lack("DNS over TCP", ECONNREFUSED);
+      // Programs connect a socket of UDP to any public address, to learn their own.
+      if (has_connections() || !kernel_.options.names) require_route(local.ip, name.ip);
       has_ephemeral_port_ |= local.port == 0;
       if (local.port == 0) bind(local);
       local.version = name.version;
-      if (local.ip == 0) local.ip = name.ip >> 16 == own_ip() >> 16 ? own_ip() : INADDR_LOOPBACK;
+      if (local.ip == 0)
+        local.ip = kernel_.options.addresses.is_loopback(name.ip) ? INADDR_LOOPBACK : own_ip();
     }
     if (!has_connections()) {
       require(family != AF_UNIX || find_receiver(name) != nullptr, ECONNREFUSED);
@@ -292,7 +307,7 @@ int Socket::pending_error() const {
   if (has_wire()) {
     SimTcp& tcp = *kernel_.options.tcp;
     // A reset after the other end's orderly close counts as a broken pipe.
-    return tcp.error(wire_) == TcpStatus::kOk ? 0 : errno_of(tcp.send(wire_, {}).status);
+    return tcp.error(wire_) == TcpStatus::kOk ? 0 : error_of(tcp.send(wire_, {}).status);
   }
   return incoming_->is_reset ? ECONNRESET : 0;
 }
@@ -316,7 +331,7 @@ int64_t Socket::send(std::string_view bytes, Parcel extras, const SocketName* to
     if (moved.bytes > 0)
       kernel_.observer().on_sent(kernel_.options.addresses.machine_at(peer->ip), moved.bytes);
     if (moved.status == TcpStatus::kOk) return static_cast<int64_t>(moved.bytes);
-    return moved.status == TcpStatus::kWouldBlock || take_error() != 0 ? -errno_of(moved.status)
+    return moved.status == TcpStatus::kWouldBlock || take_error() != 0 ? -error_of(moved.status)
                                                                        : -EPIPE;
   }
   if (knocks_at_) return -EAGAIN;

@@ -13,6 +13,7 @@
 namespace tally::sim {
 class TcpPoller;
 enum class TcpSocket : uint32_t;
+enum class TcpStatus : uint8_t;
 }  // namespace tally::sim
 
 namespace tally::sim::os {
@@ -40,6 +41,7 @@ class Sockets {
   void check_invariants() const;
 
   Loopback loopback;
+  std::map<std::string, size_t> lookup_counts;  // by name; see name_server.cpp
 
  private:
   friend class Socket;
@@ -130,6 +132,9 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
   size_t buffer_bytes(int name) const;
   void use_wire(TcpSocket wire);
   void close_wire();
+  // Linux gives up on an address of its network after three requests of ARP.
+  bool lacks_neighbour() const;
+  int error_of(TcpStatus status) const;
   void end_outgoing();
   // Returns false if the listener's backlog is full.
   bool connect_locally(const SocketName& name);

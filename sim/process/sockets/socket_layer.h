@@ -17,6 +17,8 @@ struct SocketLayer : FileLayer {
   // Fails a call that programs normally do without. If the program fails soon after it has first
   // been refused `what`, and has not met a failing disk since, then that counts as a lack.
   virtual int refuse(const std::string& what, int error) = 0;
+  // The same for a name or an address of the world outside.
+  virtual void refuse_host(const std::string& host) = 0;
   // Of a process that is gone, that with which programs start.
   virtual Owner owner_of(int pid) const = 0;
   // For a file without an inode.

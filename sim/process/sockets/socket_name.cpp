@@ -74,8 +74,11 @@ bool Socket::is_on_this_machine(uint32_t ip) const {
 }
 
 void Socket::require_route(uint32_t source_ip, uint32_t target_ip) const {
-  require(target_ip >> 24 == 127 || kernel_.options.addresses.is_in_network(target_ip),
-          ENETUNREACH);
+  if (target_ip >> 24 != 127 && !kernel_.options.addresses.is_in_network(target_ip)) {
+    // A container would have a way out, unless that is over IPv6, which has this address here.
+    if (kernel_.options.names && !IN_BADCLASS(target_ip)) kernel_.refuse_host(ip_text(target_ip));
+    throw Errno{ENETUNREACH};
+  }
   // As __mkroute_output() in Linux: a loopback address never leaves its machine.
   require(!kernel_.options.addresses.is_loopback(source_ip) || is_on_this_machine(target_ip),
           EINVAL);

@@ -188,6 +188,7 @@ void Socket::apply_options() {
     chosen.open_timeout = std::min(chosen.open_timeout, chosen.timeout);
     chosen.is_user_timeout = true;
   }
+  if (lacks_neighbour()) chosen.open_timeout = std::min(chosen.open_timeout, ms(3000));
   if (option(SOL_SOCKET, SO_KEEPALIVE) != 0) {
     chosen.keep_alive = {seconds(TCP_KEEPIDLE), seconds(TCP_KEEPINTVL),
                          option(IPPROTO_TCP, TCP_KEEPCNT)};

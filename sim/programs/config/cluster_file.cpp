@@ -29,9 +29,9 @@ constexpr FaultKind kProgramFaults[] = {
     KILL,       STOP,           PAUSE,         STALL_THREADS, CLOCK_JUMP, SLOW_DISK,
     DISK_STALL, SYNC_FAILS,     DISK_FULL,     DELAY_THREADS, BUSY,       SLOW_LOOPBACK};
 // Otherwise, the first failure of an application would often be that of its database.
-constexpr FaultKind kProjectFaults[] = {PARTITION,     ONE_WAY,       BRIDGE, RING,         FLAP,
-                                        SLOW_LINK,     RESET_LINKS,   KILL,   STOP,         PAUSE,
-                                        STALL_THREADS, DELAY_THREADS, BUSY,   SLOW_LOOPBACK};
+constexpr FaultKind kProjectFaults[] = {
+    PARTITION, ONE_WAY, BRIDGE,        RING,          FLAP, SLOW_LINK,     RESET_LINKS, KILL,
+    STOP,      PAUSE,   STALL_THREADS, DELAY_THREADS, BUSY, SLOW_LOOPBACK, MOVE_ADDRESS};
 
 // For a test without servers. Hardly any would survive a thread that stalls for seconds.
 constexpr FaultKind kLoneTestFaults[] = {DELAY_THREADS, BUSY, SLOW_LOOPBACK, CLOCK_JUMP};
@@ -149,6 +149,8 @@ class ClusterReader : public FieldReader {
     if (kind == IDLE) return "IDLE only holds back requests, and belongs in no list of faults";
     if (kind == ACTION) return file_.action().empty() ? "the fault ACTION needs an `action`" : "";
     if (kind == UPGRADE) return has_upgrade() ? "" : "the fault UPGRADE needs nodes with `upgrade`";
+    if (kind == MOVE_ADDRESS)
+      return project_ != nullptr ? "" : "the fault MOVE_ADDRESS needs a `compose` project";
     if (kind == NEW_DISK) {
       return has_members() ? ""
                            : "the fault NEW_DISK needs nodes with `remove_member` and `add_member`";

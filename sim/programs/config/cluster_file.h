@@ -57,9 +57,6 @@ struct Launch {
   std::shared_ptr<ServiceRules> service;        // null unless it comes from a compose project
 };
 
-// All names of each service, by the number of its node.
-using HostLines = std::map<size_t, std::string>;
-
 struct ClusterSetup {
   std::vector<Launch> nodes;
   // One for each client that any run can have. Empty for the built-in Redis client.
@@ -67,6 +64,7 @@ struct ClusterSetup {
   std::optional<Launch> setup;  // runs on the machine of the last client
   std::optional<Launch> check;
   std::optional<uint32_t> test;      // the number of the node whose program runs once
+  bool tests_after_healing = false;  // then it runs twice
   std::string own_folder;            // in which the test of a command line begins, or ""
   std::vector<uint32_t> data_nodes;  // the numbers of those that {node} can be
   // Like `clients`, but for each of data_nodes, and all at that node. Empty unless they use {node}.
@@ -87,9 +85,9 @@ struct ClusterSetup {
   std::set<std::string> harmless_lacks;
   std::map<std::string, std::string> mounts;
   std::vector<std::string> node_names;
-  HostLines host_lines;                        // for machines that are no services
-  std::map<size_t, HostLines> own_host_lines;  // for each service
-  os::Addresses addresses;
+  Neighbours all_services;  // as machines see them that are no services
+  os::Addresses addresses;  // at the boot
+  std::set<uint32_t> gateways;
   std::vector<TestTemplate> templates;
   ComposeRecord compose;                   // its `config` is there if the cluster has a project
   std::map<std::string, ImagePtr> images;  // by their real paths or tags
@@ -99,8 +97,12 @@ struct ClusterSetup {
 
   // Clients are client0, client1 and so on.
   std::string host_name(size_t number) const;
-  // The names of a machine in the /etc/hosts of `asker`.
-  std::string host_line(size_t number, size_t asker) const;
+  // Returns null unless the machine is a service.
+  const ServiceRules* service(size_t number) const {
+    return number < nodes.size() ? nodes[number].service.get() : nullptr;
+  }
+  // Returns true if MOVE_ADDRESS can hit the node.
+  bool can_move(size_t number) const;
   bool has_project() const { return compose.has_config(); }
   // Returns false if only the nodes themselves can cause work.
   bool has_workload() const { return test || client_count > 0; }
@@ -110,8 +112,6 @@ struct ClusterSetup {
   bool makes_work(size_t number) const;
   // Returns true if a project has such nodes, and only the network connects them with the others.
   bool needs_traffic() const;
-  // The longest `start_period` of a health check.
-  Duration start_period() const;
   // The time for each step of the set-up.
   Duration set_up_step_max() const;
   // Sets which files the machine has.

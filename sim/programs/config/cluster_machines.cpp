@@ -70,11 +70,15 @@ class MachineReader : public FieldReader {
         refuse("compose", "two nodes have the name " + replica.name());
       setup_.node_names.push_back(replica.name());
     }
-    set_up_network(*project_, setup_);
+    give_addresses(*project_, setup_);
   }
 
   void read_project() {
     add_services(*project_, setup_);
+    // A command would not learn of a new address.
+    const std::string text = print_text(file_);
+    const bool names_addresses = text.find("{ip") != text.npos || text.find("{node}") != text.npos;
+    connect_services(*project_, names_addresses, setup_);
     // Clients ask those that offer their port, or else any port, or else all that stay.
     std::map<int, std::vector<uint32_t>> by_rank;
     for (auto number = static_cast<uint32_t>(own_count_); number < kinds_.size(); ++number) {

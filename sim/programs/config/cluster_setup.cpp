@@ -62,18 +62,21 @@ bool ClusterSetup::needs_traffic() const {
          std::ranges::none_of(writable, connects);
 }
 
-Duration ClusterSetup::start_period() const {
-  Duration longest(0);
-  for (const Launch& node : nodes) {
-    if (node.service) longest = std::max(longest, node.service->start_period);
-  }
-  return longest;
+bool ClusterSetup::can_move(size_t number) const {
+  return service(number) != nullptr && service(number)->first_address && !is_spared(number);
 }
 
 // The services of a project start one after the other, and may migrate databases on the way.
 Duration ClusterSetup::set_up_step_max() const {
-  return (has_project() && !has_given_start_time ? ms(150'000) + start_period() : starts_within) +
-         recovers_within;
+  Duration start_period(0);
+  Duration intervals(0);
+  for (const Launch& node : nodes) {
+    if (!node.service || !node.probe) continue;
+    start_period = std::max(start_period, node.service->health.start_period);
+    if (node.service->is_health_awaited) intervals += node.service->health.awaited_interval();
+  }
+  return (has_project() && !has_given_start_time ? ms(150'000) + start_period : starts_within) +
+         intervals + recovers_within;
 }
 
 bool ClusterSetup::has_first_start() const {
@@ -101,11 +104,6 @@ std::string ClusterSetup::host_name(size_t number) const {
   if (number < node_names.size()) return node_names[number];
   // A service may well be called client1.
   return fmt::format("{}client{}", has_project() ? "tally-" : "", number - node_names.size());
-}
-
-std::string ClusterSetup::host_line(size_t number, size_t asker) const {
-  const HostLines& lines = own_host_lines.contains(asker) ? own_host_lines.at(asker) : host_lines;
-  return lines.contains(number) ? lines.at(number) : host_name(number);
 }
 
 void ClusterSetup::give_files(const Launch& launch, MachineOptions& options) const {

@@ -56,8 +56,8 @@ struct Service {
   std::map<std::string, uint32_t> file_modes;
   std::string host_name;
   std::string full_name;  // with its domain, if it has one
-  std::set<std::string> names;
-  std::map<std::string, std::set<std::string>> networks;  // its names in each
+  std::string container_name;
+  std::map<std::string, std::set<std::string>> networks;  // its aliases, by Docker's name of each
   std::map<std::string, std::string> links;               // the service for each alias
   std::multimap<std::string, std::string> extra_hosts;    // addresses by name
   std::optional<uint32_t> address;
@@ -95,7 +95,9 @@ void read_services(const Datum& config, Project& project, std::set<std::string>&
 // ---- These fill in `setup`, whose last nodes are the replicas.
 
 // service_network.cpp. REQUIRES: all nodes have names.
-void set_up_network(const Project& project, ClusterSetup& setup);
+void give_addresses(const Project& project, ClusterSetup& setup);
+// The same file. REQUIRES: add_services() has run.
+void connect_services(const Project& project, bool fixes_addresses, ClusterSetup& setup);
 // service_machines.cpp. REQUIRES: all other nodes have been added.
 void add_services(const Project& project, ClusterSetup& setup);
 // service_volumes.cpp

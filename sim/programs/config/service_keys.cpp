@@ -150,8 +150,12 @@ class ServiceReader {
     if (keys_["stop_grace_period"]) rules.stop_time = keys_["stop_grace_period"].span();
     service.stop_signal = keys_["stop_signal"].text();
     const ConfigValue health = keys_["healthcheck"];
-    service.health = {health["test"].texts(), health["interval"].span().count(),
-                      health["timeout"].span().count(), health["start_period"].span().count()};
+    service.health = {health["test"].texts(),
+                      health["interval"].span().count(),
+                      health["timeout"].span().count(),
+                      health["start_period"].span().count(),
+                      health["start_interval"].span().count(),
+                      health["retries"] ? health["retries"].number(INT64_MAX / 16) : 0};
     if (health["disable"].is_on()) service.health.test = {"NONE"};
     for (const auto& [name, need] : keys_["depends_on"].entries()) {
       const std::string condition = need["condition"].text();
@@ -163,17 +167,17 @@ class ServiceReader {
     }
   }
 
+  std::string network_name(const std::string& key) const {
+    return top_["networks"][key]["name"].text(project_.name + "_" + key);
+  }
+
   void read_names() {
     service.host_name = keys_["hostname"].text();
-    service.names = {service.name, keys_["container_name"].text(), service.host_name};
-    service.names.erase("");
+    service.container_name = keys_["container_name"].text();
+    if (keys_["networks"].entries().empty()) service.networks[network_name("default")];
     for (const auto& [key, network] : keys_["networks"].entries()) {
-      std::set<std::string>& names = service.networks[key];
-      std::set<std::string> plain = service.names;
-      for (const std::string& alias : network["aliases"].texts()) plain.insert(alias);
-      plain.erase("");
-      for (const std::string& name : plain)
-        names.insert({name, fmt::format("{}.{}", name, top_["networks"][key]["name"].text(key))});
+      const std::vector<std::string> aliases = network["aliases"].texts();
+      service.networks[network_name(key)].insert(aliases.begin(), aliases.end());
       if (!service.first_address) service.first_address = first_address_in(top_["networks"][key]);
       if (network["ipv6_address"]) lack("`ipv6_address`");
       if (!network["ipv4_address"]) continue;

@@ -69,7 +69,6 @@ ProgramStart service_start(const Service& service, const ServiceCommand& command
     account.groups.push_back(account_of(*image, ":" + group).ids.group);
   std::map<std::string, std::string> variables = usual_environment();
   add_image_environment(*image, host_name, variables);
-  variables["RESOLV_MULTI"] = "on";  // so that glibc finds all replicas in /etc/hosts
   const auto is_home = [](const std::string& line) { return line.starts_with("HOME="); };
   if (std::ranges::none_of(image->config.environment, is_home)) variables["HOME"] = account.home;
   for (const ServiceCommand* one : {&service.command, &command}) {
@@ -108,13 +107,16 @@ void add_health_check(const Service& service, const HealthCheck& of_image, Servi
   launch.probe.emplace(launch.start).arguments.assign(words.begin() + 1, words.end());
   // A job often borrows the image of a server.
   rules.must_get_healthy = !own.test.empty() || (!service.command.words && !service.entrypoint);
-  if (const int64_t ns = own.interval_ns > 0 ? own.interval_ns : of_image.interval_ns; ns > 0)
-    rules.first_probe_after = std::min(rules.first_probe_after, Duration(ns));
-  if (const int64_t ns = own.timeout_ns > 0 ? own.timeout_ns : of_image.timeout_ns; ns > 0)
-    rules.probe_time = Duration(ns);
-  const int64_t period_ns =
-      own.start_period_ns > 0 ? own.start_period_ns : of_image.start_period_ns;
-  rules.start_period = std::clamp<Duration>(Duration(period_ns), ms(0), std::chrono::hours(1));
+  const auto take = [&](int64_t HealthCheck::*field, Duration& span) {
+    const Duration given(own.*field > 0 ? own.*field : of_image.*field);
+    if (given > Duration(0)) span = std::clamp<Duration>(given, ms(1), std::chrono::hours(1));
+  };
+  take(&HealthCheck::interval_ns, rules.health.interval);
+  take(&HealthCheck::timeout_ns, rules.health.timeout);
+  take(&HealthCheck::start_period_ns, rules.health.start_period);
+  take(&HealthCheck::start_interval_ns, rules.health.start_interval);
+  if (const int64_t count = own.retries > 0 ? own.retries : of_image.retries; count > 0)
+    rules.health.retries = count;
 }
 
 Launch launch_of(const Replica& replica, const ImagePtr& image) try {
@@ -125,6 +127,7 @@ Launch launch_of(const Replica& replica, const ImagePtr& image) try {
   ServiceRules& rules = *launch.service;
   const std::string host_name = service.host_name.empty() ? replica.name() : service.host_name;
   rules.container = {host_name, "", {}, service.file_modes};
+  rules.host_line = service.full_name.empty() ? host_name : service.full_name + " " + host_name;
   for (const auto& [name, address] : service.extra_hosts)
     rules.container.extra_hosts += fmt::format("{} {}\n", address, name);
   launch.start = service_start(service, service.command, image, host_name);
@@ -160,7 +163,7 @@ void add_dependency(const Service& service, uint32_t number, uint32_t other,
   if (setup.test == other) refuse("is the test, and starts after all other services");
   if (condition == StartCondition::kHealthy) {
     if (!needed.probe) refuse("has no `healthcheck`");
-    needed.service->must_get_healthy = true;
+    needed.service->must_get_healthy = needed.service->is_health_awaited = true;
   }
   if (condition == StartCondition::kCompleted) {
     if (needed.service->restart == ServiceRules::Restart::kAlways)

@@ -1,8 +1,10 @@
 // What a node has if it is a service of a compose project, and the test templates of all services.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -12,6 +14,24 @@
 namespace tally::sim {
 
 enum class StartCondition : uint8_t { kStarted, kHealthy, kCompleted };
+
+// The defaults are Docker's.
+struct HealthRules {
+  Duration interval = ms(30'000);
+  Duration timeout = ms(30'000);
+  Duration start_period{0};  // in which failures do not count, until the first success
+  Duration start_interval = ms(5000);
+  int64_t retries = 3;
+
+  // While a run only waits for the result, a longer pause would be a waste.
+  Duration awaited_interval() const { return std::min(interval, HealthRules().interval); }
+};
+
+// The services that share a network with one machine.
+struct Neighbours {
+  std::map<std::string, std::vector<uint32_t>> by_name;  // in small letters
+  std::map<uint32_t, std::string> names;                 // for reverse lookups
+};
 
 struct ServiceRules {
   enum class Restart : uint8_t { kNo, kOnFailure, kAlways };
@@ -24,10 +44,12 @@ struct ServiceRules {
   Restart restart = Restart::kNo;
   bool has_input = false;
   std::vector<ProgramStart> post_start;
-  // Many checks would pass on the temporary server of an entry script, if Docker did not wait.
-  Duration first_probe_after = ms(5000);
-  Duration probe_time = ms(10'000);  // leaves time for further attempts after healing
-  Duration start_period{0};          // so much longer, it may take to become healthy
+  HealthRules health;
+  bool is_health_awaited = false;  // by another service
+  std::string host_line;           // its own names in its /etc/hosts
+  Neighbours neighbours;
+  // Where the search for another address begins. Nullopt: its address is fixed.
+  std::optional<uint32_t> first_address;
   int stop_signal = 0;
   Duration stop_time = ms(10'000);
   std::set<std::string> ports;

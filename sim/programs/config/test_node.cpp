@@ -14,6 +14,9 @@ class TestNodeReader : public FieldReader {
   explicit TestNodeReader(const FieldReader& so_far) : FieldReader(so_far) {}
 
   std::string read() {
+    setup_.tests_after_healing = file_.test_after_healing();
+    if (setup_.tests_after_healing && (!file_.has_test() || server_count() == 0))
+      refuse("test_after_healing", "test_after_healing needs a `test`, and servers for it");
     if (!file_.has_test()) return error_;
     const std::vector<std::string>& names = setup_.node_names;
     const auto number =

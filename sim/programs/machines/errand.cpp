@@ -63,7 +63,8 @@ void Errand::on_line(std::string_view line, const OutputWrites& writes) {
   }
   if (last_lines_.size() == kLineCount) last_lines_.pop_front();
   last_lines_.emplace_back(trimmed(without_colours(line)).substr(0, kLineBytesMax));
-  if (rules_.shows_output) programs_.write_log(program_.number(), rules_.name + ": ", line, writes);
+  if (rules_.shows == Shows::kOutput)
+    programs_.write_log(program_.number(), rules_.name + ": ", line, writes);
 }
 
 void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
@@ -71,14 +72,17 @@ void Errand::end_attempt(Time now, const std::optional<ProgramExit>& exit) {
   attempt_.reset();
   is_too_slow_ = !exit;
   has_succeeded_ = exit && exit->code == 0 && exit->signal == 0;
-  if (has_succeeded_) return programs_.say(program_.number(), rules_.name + " succeeds");
+  const auto say = [&](const std::string& text) {
+    if (rules_.shows != Shows::kNothing) programs_.say(program_.number(), text);
+  };
+  if (has_succeeded_) return say(rules_.name + " succeeds");
   const std::string how =
       exit ? exit_text_of(*exit) : fmt::format("is killed after {} ms", rules_.attempt_max / ms(1));
   const std::string failure = fmt::format("{} {}", rules_.name, how);
   last_failure_ = failure + output_text();
   last_symptom_ = symptom_or(exit ? how : "has not ended");
   causes_ = exit ? causes_of(*exit) : std::vector<std::string>();
-  programs_.say(program_.number(), rules_.shows_output ? failure : last_failure_.text());
+  say(rules_.shows == Shows::kOutput ? failure : last_failure_.text());
   // Each attempt costs the start of a program, so the pauses double, up to two election timeouts.
   const uint64_t doublings = std::min<uint64_t>(failure_count_++, 4);
   due_at_ = now + programs_.setup.election_timeout / 8 * (int64_t{1} << doublings);

@@ -15,12 +15,13 @@ namespace tally::sim {
 
 class Errand {
  public:
+  enum class Shows : uint8_t { kNothing, kResults, kOutput };
   struct Rules {
-    std::string name;          // such as "the probe"
-    Duration attempt_max;      // an attempt is killed after this time
-    bool is_repeated = true;   // until it succeeds
-    bool shows_output = true;  // in the trace
-    bool is_test = false;      // only then, causes() reads all of its output
+    std::string name;              // such as "the probe"
+    Duration attempt_max;          // an attempt is killed after this time
+    bool is_repeated = true;       // until it succeeds
+    Shows shows = Shows::kOutput;  // in the trace
+    bool is_test = false;          // only then, causes() reads all of its output
   };
 
   // The first attempt begins in step(). `program` must outlive the errand.

@@ -52,10 +52,7 @@ MachineOptions Program::options(SimDisk* disk) {
                         .memory_bytes = launch_.memory_bytes,
                         .yield_points = launch_.yield_points};
   programs_.setup.give_files(launch_, chosen);
-  for (uint32_t number = 0; number < env.tcp->machine_count(); ++number) {
-    chosen.host_names.push_back(programs_.setup.host_line(number, number_));
-  }
-  chosen.addresses = programs_.setup.addresses;
+  programs_.network.connect(chosen);
   chosen.shared = programs_.shared_volumes;
   chosen.on_line = [this](const auto&... line) { on_line(line...); };
   chosen.on_remark = [this](const std::string& text) { programs_.say(number_, text); };

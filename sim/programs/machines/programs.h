@@ -10,6 +10,7 @@
 #include "sim/plan/plan.h"
 #include "sim/programs/config/cluster_file.h"
 #include "sim/programs/findings/findings.h"
+#include "sim/programs/machines/project_network.h"
 #include "sim/world/host.h"
 #include "sim/world/narrator.h"
 
@@ -35,6 +36,7 @@ struct Programs {
   Narrator* narrator = nullptr;  // null if the run is not traced
   const Story* story = nullptr;  // null if the run records none
   std::vector<Program*> all = {};
+  ProjectNetwork network{*this};
   bool is_booting = true;    // until the first command of a template, or else the test
   VirtualTime test_begin{};  // when the cluster was ready
   Duration plan_delay{0};    // so long, the plan has waited for the clients

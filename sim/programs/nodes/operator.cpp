@@ -64,10 +64,9 @@ Time Operator::run_check(Time now, Time settled_at) {
   }
   if (!probe_) {
     probe_.emplace(programs_, program_, *launch_->probe,
-                   Errand::Rules{.name = launch_->service ? "the health check" : "the probe",
-                                 .attempt_max = launch_->service ? launch_->service->probe_time
-                                                                 : programs_.setup.answers_within,
-                                 .shows_output = false});
+                   Errand::Rules{.name = "the probe",
+                                 .attempt_max = programs_.setup.answers_within,
+                                 .shows = Errand::Shows::kResults});
   }
   const Time next = probe_->step(now);
   if (probe_->has_succeeded()) set_checking(false);

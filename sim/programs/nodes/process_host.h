@@ -7,7 +7,8 @@
 //                                             file explains it              its probe
 //   ServiceRole  after its `depends_on`       may finish a job, or lead to  the same, or it has
 //                                             `restart`                     finished
-//   TestRole     once, in a ready cluster     gives the verdict             it ends in time
+//   TestRole     in a ready cluster, and      gives the verdict             it ends in time
+//                perhaps again after healing
 #pragma once
 
 #include <string>
@@ -50,16 +51,18 @@ class ProcessHost : public Host {
   virtual bool has_finished() const { return false; }
   // All faults are over.
   virtual void heal() = 0;
+  // All nodes work again.
+  virtual void on_cluster_recovered() {}
   // How much longer than `recovers_within_ms` the cluster may take to work again after that.
   virtual Duration extra_recovery_time() const { return Duration(0); }
   // Returns true if the newest line that matches `leads_when` is that of the running program.
   virtual bool leads() const { return false; }
   // See Cluster::begin_fault().
   virtual bool begin_fault(const Fault& fault);
+  virtual void end_fault(const Fault& fault);
 
   // ---- What all roles share
 
-  void end_fault(const Fault& fault);
   uint64_t delay_count(const Fault& fault) const { return delays_.count_of(fault); }
   // Call this when the run has ended.
   void finish();

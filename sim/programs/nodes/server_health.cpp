@@ -38,7 +38,7 @@ void ServerRole::check() {
 
 FailureText ServerRole::complaint() const {
   const std::optional<Replacement::Setback>& setback = replacement_.last_setback();
-  const std::optional<Errand>& probe = operator_.probe();
+  const Errand* probe = this->probe();
   FailureText text;
   if (preparing_) {
     text = "is not prepared: " + preparing_->failure_text();
@@ -69,7 +69,7 @@ std::string ServerRole::symptom() const {
   if (is_stuck_in_replacement())
     return replacement_.last_setback() ? replacement_.last_setback()->symptom
                                        : "it is not replaced";
-  if (is_up() && operator_.probe()) return operator_.probe()->symptom();
+  if (is_up() && probe() != nullptr) return probe()->symptom();
   if (!has_node()) return program_.symptom();
   if (life_.phase == Phase::kAskedToStop) return "it does not end after SIGTERM";
   return program_.symptom_since(life_.started_at, "a node is not up");

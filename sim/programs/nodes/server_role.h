@@ -75,6 +75,8 @@ class ServerRole : public ProcessHost {
   virtual Time continue_commands() { return kNever; }
   // REQUIRES: the node is up, and is being checked. Returns when to call it again.
   virtual Time continue_check();
+  // The attempt that tells why the node has not passed, or null.
+  virtual const Errand* probe() const { return operator_.probe() ? &*operator_.probe() : nullptr; }
   // A program that has run for so long has started well.
   virtual Duration settling_time() const { return start_time(); }
   virtual std::string slow_probe_advice() const { return {}; }

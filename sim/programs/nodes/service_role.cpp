@@ -12,13 +12,19 @@
 
 namespace tally::sim {
 
+ServiceRole::ServiceRole(Programs& programs, NodeRecords& records, uint32_t number)
+    : ServerRole(programs, records, number) {
+  if (program_.launch().probe) health_.emplace(programs, program_);
+}
+
 std::string ServiceRole::name() const { return printable(programs_.setup.host_name(number())); }
 
 // ---- Starts
 
 bool ServiceRole::has_met(StartCondition condition) const {
   if (condition == StartCondition::kCompleted) return has_finished();
-  return condition == StartCondition::kHealthy ? has_been_healthy_ : has_started_ || has_finished();
+  if (condition == StartCondition::kHealthy) return has_started_ && has_been_healthy();
+  return has_started_ || has_finished();
 }
 
 void ServiceRole::release() {
@@ -50,8 +56,8 @@ void ServiceRole::start_program() {
   ServerRole::start_program();
   if (!rules_.has_input) program_.machine().close_input();
   begin_hook(0);
-  // Other services may wait for its health.
-  if (program_.launch().probe && !has_been_healthy_) check();
+  if (health_) health_->on_start(now());
+  if (programs_.is_booting && needs_health() && !has_been_healthy()) check();
 }
 
 void ServiceRole::begin_hook(size_t position) {
@@ -82,22 +88,35 @@ void ServiceRole::check() {
   // A project may have no client that would miss a service, so its restart is watched for a while.
   if (start_count() > 1 && !programs_.is_booting)
     watch_until(programs_.now() - age() + start_time());
+  if (!programs_.is_booting) checked_since_ = programs_.now();
   ServerRole::check();
 }
 
 Time ServiceRole::continue_check() {
-  if (!program_.launch().probe) return ServerRole::continue_check();
-  const Duration pause = std::max(rules_.first_probe_after - age(),
-                                  programs_.is_booting ? Duration(0) : watching_time_left());
-  if (pause > Duration(0)) return now() + pause;
-  const Time next = ServerRole::continue_check();
-  has_been_healthy_ |= !operator_.is_checking();
-  return next;
+  const Duration left = programs_.is_booting && health_ ? Duration(0) : watching_time_left();
+  if (left > Duration(0)) return now() + left;
+  if (!needs_health() || health_->has_passed_since(checked_since_)) operator_.set_checking(false);
+  return kNever;
+}
+
+bool ServiceRole::awaits_health_check(VirtualTime since) const {
+  return !has_passed() && has_node() && is_up() && needs_health() &&
+         !health_->has_checked_since(since);
+}
+
+void ServiceRole::give_up_on_health() {
+  if (!needs_health() || has_been_healthy() || rules_.is_health_awaited || !is_up() ||
+      probe() == nullptr)
+    return;
+  has_given_up_on_health_ = true;
+  operator_.set_checking(false);
+  programs_.findings.remark(
+      fmt::format("{} never gets healthy, so its health is not checked; {}", name(), symptom()));
 }
 
 // The others may depend on a service that is still starting.
 Duration ServiceRole::extra_recovery_time() const {
-  return start_count() > 1 ? rules_.start_period : Duration(0);
+  return start_count() > 1 ? rules_.health.start_period : Duration(0);
 }
 
 Duration ServiceRole::settling_time() const {
@@ -129,11 +148,16 @@ void ServiceRole::ask_to_stop() {
           "a service does not end within stop_grace_period, and is killed");
 }
 
-// With `restart`, many services wait for their database in this way.
+// With `restart`, many services wait for their database in this way. A project whose test comes
+// after healing may do so at each start.
 bool ServiceRole::excuse_abort(const Ending& crash) {
-  if (!program_.launch().may_exit || !programs_.is_booting) return false;
-  programs_.findings.remark(
-      fmt::format("{} crashes during the boot, as `restart` allows: {}", name(), crash.symptom));
+  const bool is_starting = programs_.setup.tests_after_healing && start_count() > 1 &&
+                           age() < settling_time() &&
+                           !(program_.recorder().accepted_at() >= programs_.now() - age());
+  if (!program_.launch().may_exit || !(programs_.is_booting || is_starting)) return false;
+  programs_.findings.remark(fmt::format("{} crashes during {}, as `restart` allows: {}", name(),
+                                        programs_.is_booting ? "the boot" : "a restart",
+                                        crash.symptom));
   return true;
 }
 
@@ -154,7 +178,7 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
     return count_restart(exit.has_failed() || (served_at && *served_at < programs_.now() - age()));
   }
   report_exit(
-      exit.has_failed() || has_been_healthy_ || !rules_.must_get_healthy
+      exit.has_failed() || has_been_healthy() || !rules_.must_get_healthy
           ? ""
           : FailureText::sentence(
                 "It has never been healthy. A server must stay in the foreground, and a job "
@@ -163,7 +187,7 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
 
 bool ServiceRole::is_job_done() {
   if (rules_.runs_once) return true;
-  if (rules_.must_get_healthy && !has_been_healthy_) return false;
+  if (rules_.must_get_healthy && !has_been_healthy()) return false;
   if (programs_.faults.has_begun()) return judge_end_after_fault();
   if (program_.launch().probe || !rules_.ports.empty() || program_.recorder().accepted_at())
     programs_.findings.remark(
@@ -176,7 +200,7 @@ bool ServiceRole::is_job_done() {
 bool ServiceRole::judge_end_after_fault() {
   const bool has_served = program_.recorder().accepted_at().has_value();
   const bool gives_up = age() < std::min(longest_life_, programs_.setup.starts_within);
-  if (has_been_healthy_ || (has_served && gives_up)) return false;
+  if (has_been_healthy() || (has_served && gives_up)) return false;
   if ((!has_served && !gives_up) || rules_.restart == ServiceRules::Restart::kOnFailure) {
     programs_.findings.remark(name() + " exits with 0 after a fault, and counts as a finished job");
     return true;
@@ -192,12 +216,35 @@ bool ServiceRole::judge_end_after_fault() {
 void ServiceRole::destroy_node() {
   ServerRole::destroy_node();
   on_end();
+  if (moving_fault_count_ > 0 && !rests()) move();
 }
 
 void ServiceRole::on_end() {
   if (!rests()) longest_life_ = std::max(longest_life_, age());
   hook_.reset();
+  if (health_) health_->on_end();
   kill_commands();
+}
+
+// ---- Addresses
+
+bool ServiceRole::begin_fault(const Fault& fault) {
+  if (fault.kind() != MOVE_ADDRESS) return ServerRole::begin_fault(fault);
+  ++moving_fault_count_;
+  if (state() == State::kDown && !rests()) move();
+  return programs_.setup.can_move(number());
+}
+
+void ServiceRole::end_fault(const Fault& fault) {
+  if (fault.kind() == MOVE_ADDRESS && !is_spared(MOVE_ADDRESS)) --moving_fault_count_;
+  CHECK(moving_fault_count_ >= 0);
+  ServerRole::end_fault(fault);
+}
+
+void ServiceRole::move() {
+  if (!programs_.setup.can_move(number())) return;
+  ++move_count_;
+  programs_.network.move(number());
 }
 
 // ---- Commands
@@ -222,6 +269,7 @@ Time ServiceRole::continue_commands() {
     begin_hook(hook_position_ + 1);
     next = now();
   }
+  if (health_) next = std::min(next, health_->step(now(), operator_.is_checking()));
   for (auto& [on_end, command] : commands_) {
     next = std::min(next, command.step(now()));
     if (!command.is_over()) continue;

@@ -1,6 +1,6 @@
 // ServiceRole is the role of a compose project's container. It is a server whose operator is
-// Docker, which holds back the first start, runs `post_start`, and lets a service end for good.
-// The commands of test templates run there too.
+// Docker, which holds back the first start, runs `post_start` and health checks, and lets a service
+// end for good. The commands of test templates run there too.
 #pragma once
 
 #include <cstddef>
@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "sim/programs/nodes/health_checks.h"
 #include "sim/programs/nodes/server_role.h"
 
 namespace tally::sim {
@@ -19,7 +20,7 @@ class ServiceRole final : public ServerRole {
   // Gets the command that has ended. If it is not over, we have killed it.
   using OnEnd = std::function<void(const Errand&)>;
 
-  using ServerRole::ServerRole;
+  ServiceRole(Programs& programs, NodeRecords& records, uint32_t number);
 
   const ServiceRules& rules() const { return rules_; }
   bool has_met(StartCondition condition) const;
@@ -28,12 +29,20 @@ class ServiceRole final : public ServerRole {
   // After these, call run_soon().
   void begin_command(const TemplateCommand& command, Duration limit, OnEnd on_end);
   void kill_commands();
+  // Returns true if only a health check that begins after this time can tell whether it works.
+  bool awaits_health_check(VirtualTime since) const;
+  // The boot is out of time. From now on, a check that has never passed, and that no service waits
+  // for, is only a remark.
+  void give_up_on_health();
+  uint64_t move_count() const { return move_count_; }
 
   // The base classes explain the following functions.
   bool has_reached(Goal goal) const override;
   void check() override;
   bool has_finished() const override { return stage_ == Stage::kFinished; }
   Duration extra_recovery_time() const override;
+  bool begin_fault(const Fault& fault) override;
+  void end_fault(const Fault& fault) override;
   bool is_up() const override;
   bool is_waiting() const override { return stage_ == Stage::kWaiting; }
   FailureText complaint() const override;
@@ -51,6 +60,7 @@ class ServiceRole final : public ServerRole {
   void ask_to_stop() override;
   Time continue_commands() override;
   Time continue_check() override;
+  const Errand* probe() const override { return health_ ? health_->newest() : nullptr; }
   Duration settling_time() const override;
   std::string slow_probe_advice() const override;
   bool excuse_abort(const Ending& crash) override;
@@ -59,6 +69,9 @@ class ServiceRole final : public ServerRole {
   // Returns true while the machine is to have no program.
   bool rests() const { return stage_ != Stage::kRunning; }
   std::string name() const;
+  bool has_been_healthy() const { return health_ && health_->has_ever_passed(); }
+  bool needs_health() const { return health_ && (has_been_healthy() || !has_given_up_on_health_); }
+  void move();
   void begin_hook(size_t position);
   // The program has exited with 0. Returns true if that finishes the service.
   bool is_job_done();
@@ -70,7 +83,11 @@ class ServiceRole final : public ServerRole {
   Stage stage_ = rules_.needs.empty() ? Stage::kRunning : Stage::kWaiting;
   VirtualTime starts_at_ = VirtualTime::max();  // after release()
   bool has_started_ = false;                    // with all of `post_start`
-  bool has_been_healthy_ = false;
+  std::optional<HealthChecks> health_;
+  VirtualTime checked_since_{};  // earlier health checks do not count for check()
+  bool has_given_up_on_health_ = false;
+  int moving_fault_count_ = 0;
+  uint64_t move_count_ = 0;
   Duration longest_life_{0};  // of those that have ended
   size_t hook_position_ = 0;
   std::optional<Errand> hook_;  // the command of `post_start` that has not succeeded yet

@@ -8,9 +8,11 @@
 
 #include "core/check.h"
 #include "core/text.h"
+#include "sim/plan/fault_kinds.h"
 #include "sim/programs/findings/names.h"
-#include "sim/programs/nodes/test_verdict.h"
+#include "sim/programs/search/delay_plans.h"
 #include "sim/programs/search/test_plans.h"
+#include "sim/world/fault_runner.h"
 
 namespace tally::sim {
 namespace {
@@ -29,7 +31,7 @@ TestRole::TestRole(Programs& programs, NodeRecords& records, uint32_t number)
     : ProcessHost(programs, records, number) {
   program_.on_crash([this](const Ending& crash) {
     constexpr size_t kCountMax = 1000;
-    if (crashes_.size() < kCountMax) crashes_.push_back(crash);
+    if (attempt_->crashes.size() < kCountMax) attempt_->crashes.push_back(crash);
     return false;
   });
   // A runtime cannot be asked in the middle of its exit.
@@ -41,12 +43,14 @@ TestRole::TestRole(Programs& programs, NodeRecords& records, uint32_t number)
 void TestRole::keep_stacks(std::vector<Stack> stacks) {
   for (Stack& stack : stacks) stack.machine = to_string(programs_.who(number()));
   std::ranges::stable_sort(stacks, {}, [](const Stack& one) { return own_frame(one).is_library; });
-  stacks_.try_emplace(programs_.now(), std::move(stacks));
+  attempt_->stacks.try_emplace(programs_.now(), std::move(stacks));
 }
 
 std::vector<Stack> TestRole::stacks_at(VirtualTime at) const {
-  const auto kept = stacks_.lower_bound(at);
-  return kept == stacks_.end() || kept->first - at > kMoment ? std::vector<Stack>() : kept->second;
+  if (!attempt_) return {};
+  const auto kept = attempt_->stacks.lower_bound(at);
+  return kept == attempt_->stacks.end() || kept->first - at > kMoment ? std::vector<Stack>()
+                                                                      : kept->second;
 }
 
 // In an experiment, random numbers must not change with the order of threads.
@@ -65,7 +69,7 @@ void TestRole::begin_experiment() {
 }
 
 void TestRole::create_node() {
-  CHECK(!began_at_, "no fault restarts the host of a test");
+  CHECK(start_count() == 1, "no fault restarts the host of a test");
   narrate_name();
   run_soon();
 }
@@ -81,11 +85,23 @@ void TestRole::heal() {
   run_soon();
 }
 
+// Nothing but the test may show that the application works again, so that gets all its time.
+void TestRole::on_cluster_recovered() {
+  if (!programs_.setup.tests_after_healing || is_judged_) return;
+  begins_at_ =
+      *healed_at_ + (programs_.faults.has_begun() ? programs_.setup.recovers_within : Duration(0));
+  run_soon();
+}
+
 void TestRole::run_node() {
   notes_.clear();
-  if (programs_.now() < begins_at_) return set_deadline(on_own_clock(begins_at_));
-  if (!began_at_) {
-    began_at_ = printed_at_ = programs_.now();
+  if (!attempt_) {
+    if (programs_.now() < begins_at_) return set_deadline(on_own_clock(begins_at_));
+    begins_at_ = VirtualTime::max();
+    const bool is_timed = calm_ != nullptr && !calm_->is_cut_short;
+    attempt_ = std::make_unique<Attempt>(programs_.now(), is_timed ? 10 * calm_->call_count : 0);
+    if (programs_.setup.tests_after_healing && !is_load_)
+      programs_.say(number(), "was only load so far, and its next run decides");
     launch(program_.launch().start);
     begin_experiment();
     program_.machine().close_input();
@@ -96,45 +112,65 @@ void TestRole::run_node() {
 }
 
 void TestRole::read_log(std::string_view line) {
-  printed_at_ = programs_.now();
-  output_.add(printed_at_, without_colours(line));
-  repeats_.on_line(printed_at_, program_.print_count(), line);
+  attempt_->printed_at = programs_.now();
+  attempt_->output.add(attempt_->printed_at, without_colours(line));
+  attempt_->repeats.on_line(attempt_->printed_at, program_.print_count(), line);
   // A report takes longer with each test, and stacks can take a second.
   constexpr uint64_t kLookedAtMax = 5000;
   constexpr size_t kStacksMax = 8;
-  if (!programs_.takes_stacks() || ++line_count_ > kLookedAtMax || stacks_.size() >= kStacksMax)
+  if (!programs_.takes_stacks() || ++attempt_->line_count > kLookedAtMax ||
+      attempt_->stacks.size() >= kStacksMax)
     return;
-  const size_t count = output_.report().failed.size();
-  if (std::exchange(failed_count_, count) < count)
+  const size_t count = attempt_->output.report().failed.size();
+  if (std::exchange(attempt_->failed_count, count) < count)
     program_.machine().look_after_turn([this] { keep_stacks(program_.machine().stacks()); });
 }
 
 VirtualTime TestRole::deadline() const {
   if (calm_ == nullptr)
-    return std::min(printed_at_ + kSilenceMax, programs_.calm_until() + kTestTimeMax);
+    return std::min(attempt_->printed_at + kSilenceMax, attempt_->began_at + kTestTimeMax);
   if (!healed_at_) return VirtualTime::max();
-  return std::max(*healed_at_, programs_.calm_until()) + 10 * calm_->length +
+  return std::max(*healed_at_, attempt_->began_at) + 10 * calm_->length +
          programs_.setup.recovers_within;
 }
 
 VirtualTime TestRole::judge_if_over() {
   const Machine& machine = program_.machine();
   if (is_judged_ || !(machine.is_running() || machine.exit())) return VirtualTime::max();
-  result_.length = (machine.exit() ? programs_.now() : printed_at_) - *began_at_;
-  result_.call_count = machine.call_count();
+  if (is_load_ == programs_.setup.tests_after_healing) {
+    result_.length = (machine.exit() ? programs_.now() : attempt_->printed_at) - attempt_->began_at;
+    result_.call_count = machine.call_count();
+  }
   result_.uses_loopback = machine.loopback_count() > 0;
   if (!machine.exit() && programs_.now() < deadline()) {
-    prints_for_ever_ = repeats_.is_endless(programs_.now(), program_.print_count(), output_);
-    if (!prints_for_ever_) return deadline();
+    attempt_->prints_for_ever =
+        attempt_->repeats.is_endless(programs_.now(), program_.print_count(), attempt_->output);
+    if (!attempt_->prints_for_ever) return deadline();
   }
-  judge();
+  program_.flush_lines();  // some runners name a test before it runs, and end the line afterwards
+  if (machine.exit()) programs_.say(number(), program_.exit_text());
+  TestVerdict verdict = verdict_of(attempt_->output.report());
+  const auto is_new = [&](const Finding& one) { return !programs_.findings.is_known(one); };
+  if (is_load_ && !(programs_.spec.plan.empty() && std::ranges::any_of(verdict.findings, is_new))) {
+    end_load();
+    return programs_.now();
+  }
+  judge(std::move(verdict));
   return VirtualTime::max();
+}
+
+void TestRole::end_load() {
+  if (has_node()) programs_.say(number(), "is killed, because it does not end as load");
+  program_.machine().kill();
+  attempt_.reset();
+  is_load_ = false;
 }
 
 std::string TestRole::why_late() const {
   std::string text = fmt::format("the program still runs after {} ms",
-                                 with_commas((programs_.now() - programs_.calm_until()) / ms(1)));
-  if (prints_for_ever_) return text + ", and keeps printing similar lines, but ends no test";
+                                 with_commas((programs_.now() - attempt_->began_at) / ms(1)));
+  if (attempt_->prints_for_ever)
+    return text + ", and keeps printing similar lines, but ends no test";
   if (calm_ == nullptr || calm_->is_cut_short) return text;
   return text +
          fmt::format(", although it takes {} ms without faults (--set duration_ms=N adds time)",
@@ -176,22 +212,58 @@ void TestRole::set_doubtful_aside(std::vector<Finding>& findings) {
                   messages.front()));
 }
 
-void TestRole::judge() {
+TestVerdict TestRole::verdict_of(const TestReport& report) const {
+  return judge_test(report, {.node = number(),
+                             .exit = program_.machine().exit(),
+                             .cause = program_.parting_end(),
+                             .crashes = attempt_->crashes,
+                             .last_words = program_.last_words(),
+                             .why_late = why_late()});
+}
+
+// A test that was not written for faults fails by them, however right the servers are.
+void TestRole::explain(Finding& finding) const {
+  const ClusterSetup& setup = programs_.setup;
+  if (setup.server_count() == 0 || is_load_) return;
+  if (setup.tests_after_healing && programs_.spec.plan.empty()) {
+    if (programs_.findings.is_known(finding)) return;
+    finding = {.oracle = Oracle::kSetup,
+               .rule = "the test cannot pass twice",
+               .message =
+                   "test_after_healing needs a test that can pass twice, but without any "
+                   "fault, its second run fails: " +
+                   finding.message,
+               .scene = finding.scene};
+  } else if (setup.tests_after_healing) {
+    finding.message += FailureText::sentence(
+        calm_ != nullptr && fails_without_faults(finding)
+            ? "It fails without faults too"
+            : fmt::format("This run began {} ms after the last fault had ended",
+                          with_commas((attempt_->began_at - *healed_at_) / ms(1))));
+  } else if (calm_ != nullptr && !fails_without_faults(finding)) {
+    const VirtualTime at = finding.scene ? finding.scene->at : programs_.now();
+    std::string lasting;
+    for (const FaultRunner::Hit& hit : programs_.faults.hits_since(at - kMoment)) {
+      const FaultKind kind = hit.fault.kind();
+      const bool is_over = traits_of(kind).is_instant && hit.begun_at < at - kMoment;
+      if (hit.begun_at <= at && !is_over && !is_delay(kind) && kind != MOVE_ADDRESS)
+        add_to_list(lasting, "; ", hit.text(programs_.node_names()));
+    }
+    if (lasting.empty()) return;
+    finding.is_offered = false;
+    finding.message += FailureText::sentence("It fails during a fault: " + lasting);
+    finding.message += FailureText::sentence(
+        "If the test is not meant to outlast faults, add `test_after_healing: true` to the cluster "
+        "file");
+  }
+}
+
+void TestRole::judge(TestVerdict verdict) {
   is_judged_ = true;
-  program_.flush_lines();  // some runners name a test before it runs, and end the line afterwards
-  const TestReport report = output_.report();
-  const std::optional<ProgramExit> exit = program_.machine().exit();
-  TestVerdict verdict = judge_test(report, {.node = number(),
-                                            .exit = exit,
-                                            .cause = program_.parting_end(),
-                                            .crashes = crashes_,
-                                            .last_words = program_.last_words(),
-                                            .why_late = why_late()});
-  if (exit) programs_.say(number(), program_.exit_text());
   for (const std::string& remark : verdict.remarks) programs_.findings.remark(remark);
   programs_.findings.call_vacuous(verdict.vacuity);
   result_.is_cut_short = verdict.is_cut_short;
-  result_.skipped_count = report.skipped_count;
+  result_.skipped_count = attempt_->output.report().skipped_count;
   std::vector<Finding>& findings = verdict.findings;
   for (const Finding& finding : findings) result_.failed.insert(fingerprint_of_test(finding));
   set_doubtful_aside(findings);
@@ -200,6 +272,7 @@ void TestRole::judge() {
     return std::tuple(clause_of(one) != sought, std::ranges::count(aliases_of(one), sought) == 0,
                       fails_without_faults(one));
   });
+  for (Finding& finding : findings) explain(finding);
   programs_.findings.report_independent(findings);
 }
 

@@ -1,8 +1,9 @@
-// TestRole is the role of the node whose program is a test. The program runs once, and must end in
-// time and pass. The host stays up before and after that.
+// TestRole is the role of the node whose program is a test. The program must end in time and pass.
+// With `test_after_healing`, it first runs as mere load. The host stays up all the time.
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -11,6 +12,7 @@
 
 #include "sim/programs/nodes/endless_output.h"
 #include "sim/programs/nodes/process_host.h"
+#include "sim/programs/nodes/test_verdict.h"
 #include "sim/programs/runners/test_output.h"
 
 namespace tally::sim {
@@ -23,6 +25,7 @@ class TestRole final : public ProcessHost {
   void on_cluster_ready() override;
   bool has_reached(Goal goal) const override { return goal != Goal::kDone || is_judged_; }
   void heal() override;
+  void on_cluster_recovered() override;
   void set_seed(uint64_t seed) override;
   bool has_process() const override { return true; }
 
@@ -33,6 +36,21 @@ class TestRole final : public ProcessHost {
   std::vector<Stack> stacks_at(VirtualTime at) const;
 
  private:
+  // One run of the program.
+  struct Attempt {
+    Attempt(VirtualTime now, uint64_t more_count) : began_at(now), repeats(more_count) {}
+
+    VirtualTime began_at;
+    EndlessOutput repeats;
+    VirtualTime printed_at = began_at;
+    TestOutput output = {};
+    std::vector<Ending> crashes = {};  // the first ones
+    bool prints_for_ever = false;
+    uint64_t line_count = 0;
+    size_t failed_count = 0;  // of tests, when the stacks were last taken
+    std::map<VirtualTime, std::vector<Stack>> stacks = {};
+  };
+
   void create_node() override;
   void run_node() override;
   void read_log(std::string_view line) override;
@@ -42,25 +60,21 @@ class TestRole final : public ProcessHost {
   // Call this each time that the program has run. Returns when it must be called at the latest.
   VirtualTime judge_if_over();
   VirtualTime deadline() const;
-  void judge();
+  TestVerdict verdict_of(const TestReport& report) const;
+  void end_load();
+  void judge(TestVerdict verdict);
+  void explain(Finding& finding) const;
   std::string why_late() const;
   bool fails_without_faults(const Finding& finding) const;
   void set_doubtful_aside(std::vector<Finding>& findings);
 
   const TestRun* const calm_ = programs_.spec.subject.calm_test.get();
-  TestOutput output_;
-  EndlessOutput repeats_{calm_ == nullptr || calm_->is_cut_short ? 0 : 10 * calm_->call_count};
-  std::vector<Ending> crashes_;  // the first ones
-  bool prints_for_ever_ = false;
-  VirtualTime begins_at_ = VirtualTime::max();
-  std::optional<VirtualTime> began_at_;
+  std::unique_ptr<Attempt> attempt_;  // the deciding one stays
+  bool is_load_ = programs_.setup.tests_after_healing;
+  VirtualTime begins_at_ = VirtualTime::max();  // of the next attempt
   std::optional<VirtualTime> healed_at_;
-  VirtualTime printed_at_;
   bool is_judged_ = false;
   TestRun result_;
-  uint64_t line_count_ = 0;
-  size_t failed_count_ = 0;  // of tests, when the stacks were last taken
-  std::map<VirtualTime, std::vector<Stack>> stacks_;
 };
 
 }  // namespace tally::sim

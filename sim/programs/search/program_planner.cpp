@@ -87,7 +87,7 @@ void draw_weights(const SeedDraw& drawer, Params& params) {
   std::vector<FaultKind> sure;
   std::vector<FaultKind> all;
   for (const FaultKind kind : random_kinds()) {
-    if (!drawer.allows(kind)) continue;
+    if (!drawer.allows(kind) || kind == MOVE_ADDRESS) continue;
     // A file lists damage and actions on purpose, and they must not drown among the other kinds.
     const int64_t factor = traits_of(kind).damages_disk || kind == ACTION ? 4 : 1;
     if (!is_delay(kind) && kind != NEW_DISK)  // which strategies switch on
@@ -147,7 +147,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     params.set_nodes(node_count());
     params.set_duration_ms(calm_start_ms(params) + 7 * election_ms());
     if (setup_->test) {
-      params.set_duration_ms(kTestTimeMax / ms(1));
+      if (!setup_->tests_after_healing) params.set_duration_ms(kTestTimeMax / ms(1));
       params.set_event_count_max(100'000'000);
     }
     params.mutable_raft()->set_election_timeout_ms(election_ms());
@@ -238,6 +238,7 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
       if (is_delay(kind)) add_delays(seed, params, kind, plan);
     }
     fit_to_test(subject, seed, *setup_, params, plan);
+    add_new_addresses(*setup_, params, plan);
     return plan;
   }
 
@@ -280,6 +281,8 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
     if (fault.kind() == BIT_ROT && fault.has_aim()) {
       return {"has aim, which needs the files of Tally", "aim"};
     }
+    if (fault.kind() == MOVE_ADDRESS && fault.has_period_ms())
+      return {"has period_ms, but a service moves only when it restarts", "period_ms"};
     if (is_delay(fault.kind())) return delay_error(fault);
     if (fault.kind() == CLOCK_JUMP && setup_->server_count() == 0) return {};
     if (const std::optional<uint32_t> test = setup_->test;

@@ -85,7 +85,9 @@ void SeedDraw::set_weights(std::span<const KindWeight> weights, Params& params) 
 
 PlanDraft::PlanDraft(const SeedDraw& drawn, const Params& chosen)
     : draw(drawn), params(chosen), style_(style_of(drawn.subject, chosen)) {
-  std::erase_if(style_.kinds, [](FaultKind kind) { return kind == UPGRADE || is_delay(kind); });
+  std::erase_if(style_.kinds, [](FaultKind kind) {
+    return kind == UPGRADE || kind == MOVE_ADDRESS || is_delay(kind);
+  });
   style_.add_details = [&drawn](const FaultDrawer& drawer, uint64_t fault_id, Fault& fault) {
     add_program_details(drawn, drawer, fault_id, fault);
   };

@@ -102,9 +102,11 @@ extern const Strategy kFaultsAtSteps, kDiskErrors, kFirstStartFaults, kFailureIn
     kLongTransactions;
 extern const Strategy kAfterEarlyAnswer, kAfterUnsyncedRestart, kAfterUnsyncedRename,
     kLastPowerLoss, kHarshDisk, kSocketResets, kLargeValues, kThreadDelays, kBusyServer, kBusyTest,
-    kSlowLoopback;
+    kSlowLoopback, kNewAddresses;
 
 // The faults of faults.first_start, which the user can give to any seed.
 void add_first_start_faults(PlanDraft& plan);
+// The same for faults.move_address. It acts only through the restarts in `plan`.
+void add_new_addresses(const ClusterSetup& setup, const Params& params, std::vector<Fault>& plan);
 
 }  // namespace tally::sim

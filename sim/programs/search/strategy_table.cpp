@@ -57,6 +57,8 @@ constexpr StrategyRow kAdditions[] = {
     {"busy computer", 8, &kBusyServer},
     {"busy computer", 40, &kBusyTest},
     {"slow loopback", 40, &kSlowLoopback},
+    // A proxy that fails by it hides all other bugs.
+    {"new addresses", 40, &kNewAddresses},
 };
 
 StrategyRow main_strategy(const SeedDraw& draw) {

@@ -27,7 +27,7 @@ void aim_at_servers(const ParamDrawer& drawer, const ClusterSetup& setup, Fault&
 }
 
 // On a quicker network or disk, the test could end before its first fault.
-void begin_early(const Params& params, std::vector<Fault>& plan) {
+void begin_early(const Params& params, Duration work, std::vector<Fault>& plan) {
   Trigger* first = nullptr;
   for (Fault& fault : plan) {
     if (!is_sure_to_take_effect(fault, params) || fault.trigger().first_start()) continue;
@@ -35,9 +35,10 @@ void begin_early(const Params& params, std::vector<Fault>& plan) {
       first = fault.mutable_trigger();
   }
   const int64_t begin_ms = params.faults().calm_start_ms();
-  if (first == nullptr || first->at_ms() - begin_ms <= (params.duration_ms() - begin_ms) / 8)
-    return;
-  first->set_at_ms(begin_ms + (first->at_ms() - begin_ms) / 8);
+  const int64_t window_ms = params.duration_ms() - begin_ms;
+  const int64_t span_ms = std::min<int64_t>(window_ms, work / ms(1));
+  if (first == nullptr || window_ms <= 0 || first->at_ms() - begin_ms <= span_ms / 8) return;
+  first->set_at_ms(begin_ms + (first->at_ms() - begin_ms) * span_ms / window_ms / 8);
 }
 
 // In a short test, rare delays would not happen at all.
@@ -106,6 +107,8 @@ void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& para
   if (setup.server_count() == 0 || params.faults().busy() > 0)
     window += window + kDelayPerCall * static_cast<int64_t>(subject.calm_test->call_count);
   if (setup.server_count() == 0) window += ms(2000 + 3 * longest_hold_ms(*subject.calm_test));
+  // Faults go on after a short load, because nobody needs to see them happen.
+  if (setup.tests_after_healing) window = std::max(window, ms(params.duration_ms()));
   const int64_t window_ms = std::min(window, 2 * kTestTimeMax) / ms(1) + 1;
   params.set_duration_ms(setup.calm_start(params) / ms(1) + window_ms +
                          params.faults().calm_end_ms());
@@ -144,7 +147,9 @@ void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setu
       aim_at_servers(drawer, setup, fault);
     }
   }
-  if (setup.test || !setup.templates.empty()) begin_early(params, plan);
+  const bool is_load = setup.tests_after_healing && subject.calm_test;
+  if (setup.test || !setup.templates.empty())
+    begin_early(params, is_load ? 8 * subject.calm_test->length : Duration::max(), plan);
   if (setup.server_count() == 0 && subject.calm_test && setup.faults.contains(CLOCK_JUMP))
     set_wall_clock(seed, *subject.calm_test, plan);
 }
