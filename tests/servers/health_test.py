@@ -16,20 +16,20 @@ def check(script, **keys):
 
 
 class HealthTest(ProjectTest):
-    def seconds_of_checks(self, script=":", plan="", **keys):
+    def seconds_of_checks(self, script=":", **keys):
         """Returns when the checks of the first 40 s have begun."""
         self.project("starts_within_ms: 40000",
                      a=staying(**check("echo >>/log/f; " + script, **keys), **LOG),
                      b=once(":>>/log/f; while sleep 0.25; do mapfile l </log/f;"
                             "while ((n < ${#l[@]})); do echo $SECONDS; ((++n)); done; done", **LOG))
-        return [int(at) for at in self.said(plan) if int(at) < 40]
+        return [int(at) for at in self.said() if int(at) < 40]
 
     def test_the_pause_begins_when_the_last_check_has_ended(self):
         self.assertEqual(self.seconds_of_checks(), [30])
         self.assertEqual(self.seconds_of_checks(interval="12s"), [12, 24, 36])
         self.assertEqual(self.seconds_of_checks("sleep 3", interval="12s"), [12, 27])
-        self.assertEqual(self.seconds_of_checks("[ -e /was ] && sleep 99; :>/was", interval="9s",
-                                                timeout="2s", start_period="0s")[:3], [9, 18, 29])
+        self.assertEqual(self.seconds_of_checks("[ -e /was ] || { :>/was; sleep 99; }",
+                                                interval="9s", timeout="2s"), [9, 20, 29, 38])
 
     def test_a_start_period_has_its_own_interval_and_counts_no_failure(self):
         script = "mapfile l </log/f; ((${#l[@]} > 3))"

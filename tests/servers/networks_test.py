@@ -69,7 +69,7 @@ class NamesTest(ProjectTest):
                              (":<>/dev/tcp/192.0.2.1/80", '"the host 192.0.2.1"'),
                              (":<>/dev/tcp/127.0.0.11/53", '"DNS over TCP"')]:
             self.project(a=once(script))
-            self.assertIn("the simulator lacks " + lack, self.error(4))
+            self.assertIn("the simulator lacks " + lack, self.error(5))
         self.project(a=once("getent hosts misspelt"))
         self.error(1)
         self.project(a=staying("getent hosts example.invalid; :<>/dev/udp/192.0.2.1/80"))
@@ -101,7 +101,7 @@ class AddressesTest(ProjectTest):
         watcher = staying(IP + "sleep 3.5; ip a; :<>/dev/tcp/172.18.0.2/1")
         kills = fault("KILL", 9) + fault("STOP", 200)
         self.project(a=staying(IP + "ip a"), b=watcher)
-        self.assertEqual(self.said(MOVE, codes=(4,))[:2], ["172.18.0.2"] * 2)
+        self.assertEqual(self.said(MOVE)[:2], ["172.18.0.2"] * 2)
         self.assertEqual(self.said(kills)[:4], ["172.18.0.2"] * 4)
         first, second, third, seen, *_ = self.said(MOVE + kills, "--set", "duration_ms=5000")
         self.assertEqual((len({first, second, third}), seen), (3, third))

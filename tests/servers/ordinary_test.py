@@ -24,7 +24,7 @@ class OrdinaryTest(ProjectTest):
         self.check_sharing("cluster.txtpb", range(1, 4))
         self.project(TWICE, db=database("[ -e /was ] && exec sleep 999; :>/was"), tests=once(PINGS))
         self.said(KILL, codes=(1,))
-        self.assertIn("This run began 30,000 ms after the last fault had ended", self.text)
+        self.assertIn("began 30,000 ms (recovers_within_ms) or more after the last", self.text)
 
     def test_the_application_gets_its_time_to_recover(self):
         slow = database("[ -e /was ] && sleep 20; :>/was")

@@ -100,9 +100,9 @@ Trial failed_trial(int exit_code, const std::string& reason) {
 void describe_failure(const sim::RunSpec& spec, const sim::RunResult& result,
                       const std::string& flags, const GoesOn& goes_on, Trial& trial) {
   // Most bugs of these kinds need no fault, so they are no sign of a wrong cluster file.
-  trial.stops_sweep = !result.violates(sim::Oracle::kWatch) &&
-                      !result.violates(sim::Oracle::kIsolation) &&
-                      (!result.test || result.test->failed.empty());
+  trial.stops_sweep =
+      !result.violates(sim::Oracle::kWatch) && !result.violates(sim::Oracle::kIsolation) &&
+      (!result.test || result.test->failed.empty() || result.violates(sim::Oracle::kSetup));
   const std::string replay =
       run_command_line(kCalmSeed, (trial.stops_sweep ? " --trace text" : "") + flags);
   const std::string head =

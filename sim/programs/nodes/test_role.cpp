@@ -238,8 +238,8 @@ void TestRole::explain(Finding& finding) const {
     finding.message += FailureText::sentence(
         calm_ != nullptr && fails_without_faults(finding)
             ? "It fails without faults too"
-            : fmt::format("This run began {} ms after the last fault had ended",
-                          with_commas((attempt_->began_at - *healed_at_) / ms(1))));
+            : fmt::format("This run began {} ms (recovers_within_ms) or more after the last fault",
+                          with_commas(setup.recovers_within / ms(1))));
   } else if (calm_ != nullptr && !fails_without_faults(finding)) {
     const VirtualTime at = finding.scene ? finding.scene->at : programs_.now();
     std::string lasting;
