@@ -28,6 +28,14 @@ class ExcusesTest(unittest.TestCase):
         result = json.loads(run(WIPE_ALL, "--json").splitlines()[-1])
         self.assertEqual(result["excused"], {"damage_spares_quorum": 2})
 
+    def test_what_the_oracle_of_answers_lets_off_is_counted(self):
+        for name, excuse in (("orphan-meets-the-fence-late", "former_master_closes"),
+                             ("one-write-fills-many-segments", "long_write")):
+            said = subprocess.run([TALLYSIM, "run", "--json", "--scenario",
+                                   testing.TOP / f"tests/scenarios/{name}.txtpb"],
+                                  capture_output=True, text=True, check=True).stdout
+            self.assertIn(excuse, json.loads(said.splitlines()[-1])["excused"])
+
     def test_the_trace_names_spared_targets(self):
         self.assertIn("; this has no effect on n2, n3\n", run(WIPE_ALL, "--trace", "text"))
 
