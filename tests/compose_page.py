@@ -15,11 +15,11 @@ rm cluster.txtpb && cd other && set -- *.capsule
 PATH=${PATH%%:*} tallysim replay $1 | grep -c 'has changed\\|^FAILED'"""
 
 
-BUGS = {"one-connection": "error: (server closed the connection|terminating connection|connection a)",
+BUGS = {"one-connection": "web \\| error: [^|]*connection",
         "pid-file": "a server is already running"}
 FIND = """tallysim sweep --cluster cluster.txtpb --env BUG={0} --seeds 1..100 --jobs 1 \\
     --stop-at-first --out {0} >/dev/null 2>&1
-tallysim shrink {0}/*.capsule --for 2m --out {0}.txtpb >/dev/null 2>&1
+tallysim shrink {0}/*.capsule --for 40s --out {0}.txtpb >/dev/null 2>&1
 tallysim explain {0}.txtpb 2>&1 | tr -s ' \\n' ' '"""
 
 
@@ -47,7 +47,7 @@ class ComposePageTest(unittest.TestCase):
     def test_the_other_bugs_of_the_shop_are_found_and_told(self) -> None:
         _, *stories = self.outputs(["docker save -o images.tar shop", *map(FIND.format, BUGS)])
         for words, story in zip(BUGS.values(), stories):
-            self.assertRegex(story, "(kill|stop) (database|web) .*" + words)
+            self.assertRegex(story, "(kill|stop|reset all links to or from) (database|web) .*" + words)
 
 
 if __name__ == "__main__":

@@ -366,9 +366,9 @@ CoreFile Machine::write_core(int tid, int signal, const std::string& folder) con
   return os::write_core(*kernel_, *kernel_->find_thread(tid), signal, folder);
 }
 
-void Machine::set_address(uint32_t number, uint32_t ip) {
+void Machine::set_addresses(uint32_t number, const os::Addresses::Attachments& addresses) {
   CHECK(number != kernel_->options.number || kernel_->processes().empty());
-  kernel_->options.addresses.table.at(number) = ip;
+  kernel_->options.addresses.table.at(number) = addresses;
 }
 
 void Machine::jump_wall_clock(Duration by) { kernel_->clock->wall_offset_ns += by.count(); }

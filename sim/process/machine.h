@@ -139,7 +139,7 @@ class Machine {
   // How often it has sent something to itself, slowly or not.
   uint64_t loopback_count() const;
   // The machine with this number has moved. REQUIRES: if it is this one, nothing runs on it.
-  void set_address(uint32_t number, uint32_t ip);
+  void set_addresses(uint32_t number, const os::Addresses::Attachments& addresses);
   // Moves CLOCK_REALTIME in either direction. The monotonic clocks follow `now` alone, and
   // begin anew after a power loss.
   void jump_wall_clock(Duration by);

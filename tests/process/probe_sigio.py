@@ -11,6 +11,7 @@ import termios
 from probe import attempt
 
 F_SETOWN_EX, F_GETOWN_EX, FIOSETOWN = 15, 16, 0x8901
+ON = array.array("i", [1])
 SIGNALS = signal.SIGIO, signal.SIGRTMIN
 
 
@@ -50,7 +51,7 @@ print("off", watch(one, False), other.send(b"x"), pending())
 
 listener = socket.create_server(("127.0.0.1", 0))
 fcntl.ioctl(listener, FIOSETOWN, array.array("i", [os.getpid()]))
-fcntl.ioctl(listener, termios.FIOASYNC, array.array("i", [1]))
+fcntl.ioctl(listener, termios.FIOASYNC, ON)
 client = socket.create_connection(listener.getsockname())
 print("connection", pending())
 
@@ -64,4 +65,4 @@ fcntl.fcntl(reader, F_SETOWN_EX, struct.pack("ii", 0, os.getpid()))
 print("thread", fcntl.fcntl(reader, F_GETOWN_EX, bytes(8)) == struct.pack("ii", 0, os.getpid()))
 print("nobody", attempt(fcntl.fcntl, reader, fcntl.F_SETOWN, 1 << 30))
 with open(__file__, "rb") as plain:
-    print("file", watch(plain), attempt(fcntl.ioctl, plain, termios.FIOASYNC, array.array("i", [1])))
+    print("file", watch(plain), attempt(fcntl.ioctl, plain, termios.FIOASYNC, ON))

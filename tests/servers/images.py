@@ -103,7 +103,7 @@ def output_of(*words):
 
 
 def files_of_packages(packages):
-    """Returns the paths of installed packages, of all that they need, and of what they have made."""
+    """Returns the paths of installed packages, of all that they need, and of their settings."""
     needed = output_of("apt-cache", "depends", "--recurse", "--installed", "--important",
                        *BASE_PACKAGES, *packages)
     listed = output_of("dpkg-query", "--listfiles", *re.findall(r"(?m)^[a-z0-9].*", needed))

@@ -40,7 +40,7 @@ class NamesTest(ProjectTest):
                      c=asks(**on("one")), d=asks(**on("two")),
                      e=asks(links=["b:db"], **on("one", "two")),
                      f=asks(extra_hosts=["db=127.0.0.9"], **on("one")), g=asks())
-        self.assertCountEqual(self.said(), ["c 172.18.0.2", "d 172.18.0.3", "e 172.18.0.3",
+        self.assertCountEqual(self.said(), ["c 172.18.0.2", "d 172.19.0.2", "e 172.19.0.2",
                                             "f 127.0.0.9", "g none"])
 
     def test_the_name_server_answers_each_kind_of_question(self):
@@ -97,6 +97,21 @@ class AddressesTest(ProjectTest):
         self.project(a=REDIS | on("back"), b=asks("front"), c=asks("front", "back"))
         self.assertEqual([line for line in self.said() if "reaches" in line], ["c reaches it"])
 
+    def test_a_service_has_an_interface_in_each_network(self):
+        subnets = {name: {"ipam": {"config": [{"subnet": subnet}]}}
+                   for name, subnet in [("back", "10.1.0.0/24"), ("front", "10.2.0.0/20")]}
+        ask = "exec <>/dev/tcp/{}/6379; echo client info >&0; read; read a b c d; echo $b $c"
+        self.project(a=REDIS | on("back"), b=REDIS | on("front"), top={"networks": subnets},
+                     c=once(f"sleep 1; {ask.format('a')}; {ask.format('b')}; cat /proc/net/route",
+                            **on("back", "front")))
+        back, front, _, *routes = self.said()[-6:]
+        self.assertRegex(back, r"^addr=10.1.0.3:\d+ laddr=10.1.0.2:6379")
+        self.assertRegex(front, r"^addr=10.2.0.3:\d+ laddr=10.2.0.2:6379")
+        self.assertEqual([[one.split()[at] for at in (0, 1, 2, 7)] for one in routes],
+                         [["eth0", "00000000", "0100010A", "00000000"],
+                          ["eth0", "0000010A", "00000000", "00FFFFFF"],
+                          ["eth1", "0000020A", "00000000", "00F0FFFF"]])
+
     def test_a_service_moves_only_when_it_restarts(self):
         watcher = staying(IP + "sleep 3.5; ip a; :<>/dev/tcp/172.18.0.2/1")
         kills = fault("KILL", 9) + fault("STOP", 200)
@@ -114,7 +129,8 @@ class AddressesTest(ProjectTest):
     def test_sweeps_move_services_unless_the_file_forbids_it(self):
         keeps = once(IP + """first=$(ip a)
             while sleep 0.5; do
-              :<>/dev/tcp/$first/1; [[ $(ip a) =~ ^(none|$first)$ ]] || { echo error: moved; exit 1; }
+              :<>/dev/tcp/$first/1
+              [[ $(ip a) =~ ^(none|$first)$ ]] || { echo error: moved; exit 1; }
             done 2>/dev/null""", depends_on=after(a="started"))
         self.project("survives: [KILL, MOVE_ADDRESS]", a=staying(), b=keeps)
         text = self.sweep(ENOUGH_SEEDS, "--stop-at-first", "--out", "found", code=1)

@@ -7,7 +7,7 @@ from toys import fault
 
 TWICE = 'test: "tests" test_after_healing: true'
 PING = "exec 3<>/dev/tcp/db/6379 && echo ping >&3 && read -t 1 <&3"
-PINGS = f"echo begins; for n in 1 2 3 4; do {PING} || {{ echo error: no; exit 1; }}; sleep 0.2; done"
+PINGS = f"echo begins; for n in 1 2 3; do {PING} || {{ echo error: no; exit 1; }}; sleep 0.3; done"
 KILL = fault("KILL", 100, more="duration_ms: 1000")
 
 
@@ -25,6 +25,13 @@ class OrdinaryTest(ProjectTest):
         self.project(TWICE, db=database("[ -e /was ] && exec sleep 999; :>/was"), tests=once(PINGS))
         self.said(KILL, codes=(1,))
         self.assertIn("began 30,000 ms (recovers_within_ms) or more after the last", self.text)
+
+    def test_the_story_is_about_the_deciding_run(self):
+        self.project(TWICE, db=database("[ -e /was ] && exec sleep 999; :>/was"), tests=once(PINGS))
+        self.said(KILL, codes=(1,))
+        load, _, rest = self.sim("explain", "story.txtpb", codes=(1,)).partition("next run decides")
+        self.assertNotRegex(load, r"ms  tests +\|")
+        self.assertRegex(rest, r"ms  tests +\| error: no")
 
     def test_the_application_gets_its_time_to_recover(self):
         slow = database("[ -e /was ] && sleep 20; :>/was")

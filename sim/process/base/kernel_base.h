@@ -18,14 +18,15 @@ namespace tally::sim::os {
 // FileLayer, SocketLayer and Kernel extend this in turn. Only Kernel implements their virtual
 // functions, so the members of a layer must not call these while they are made or destroyed.
 struct KernelBase {
-  explicit KernelBase(MachineOptions given) : options(std::move(given)) {}
+  explicit KernelBase(MachineOptions given) : options(std::move(given)) {
+    options.addresses.own = options.number;
+  }
   virtual ~KernelBase() = default;
   KernelBase(const KernelBase&) = delete;
 
   const MachinePolicies& policies() const { return options.policies; }
   int64_t now_ns() const { return clock->monotonic_ns; }
   int64_t wall_ns() const { return clock->monotonic_ns + clock->wall_offset_ns; }
-  uint32_t own_ip() const { return options.addresses.ip_of(options.number); }
   uint64_t draw(Stream stream, uint64_t key) const {
     return tally::draw(options.seed, static_cast<uint64_t>(stream), options.number, key);
   }

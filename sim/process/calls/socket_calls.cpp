@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "sim/process/calls/calls.h"
+#include "sim/process/sockets/interfaces.h"
 #include "sim/process/sockets/socket.h"
 
 namespace tally::sim::os {
@@ -273,7 +274,7 @@ void give_control(const Call& call, const Socket& socket, Address address, const
   add_if(SOL_SOCKET, SO_TIMESTAMP, SCM_TIMESTAMP, to_timeval(parcel.wall_ns));
   add_if(SOL_SOCKET, SO_TIMESTAMPNS, SCM_TIMESTAMPNS, to_timespec(parcel.wall_ns));
   // The interfaces lo and eth0 have the numbers 1 and 2.
-  const uint8_t interface = parcel.to_ip == call.kernel.own_ip() ? 2 : 1;
+  const uint8_t interface = interface_with(call.kernel, parcel.to_ip).index;
   add_if(IPPROTO_IPV6, IPV6_RECVPKTINFO, IPV6_PKTINFO,
          in6_pktinfo{SocketName{parcel.to_ip, 0, parcel.sender.version}.to_ipv6(), interface});
   if (parcel.sender.version == IpVersion::k6) {

@@ -353,7 +353,10 @@ void PlainFile::flush_line() {
 std::string PlainFile::read_at(uint64_t at, size_t count_max) const {
   require(content != nullptr, EISDIR);
   if (flags & O_DIRECT) kernel_.volume.drop_clean_pages(inode);
-  if (!inode->text) count_max = std::min(count_max, inode->size - std::min(at, inode->size));
+  // A generated file does not know its size, and a read may return less than it is asked for.
+  constexpr size_t kGeneratedBytesMax = 1 << 20;
+  count_max = std::min(count_max,
+                       inode->text ? kGeneratedBytesMax : inode->size - std::min(at, inode->size));
   std::string bytes = (inode->data ? inode->data : content)->read(at, count_max);
   if (!bytes.empty()) notify(IN_ACCESS);
   return bytes;

@@ -75,8 +75,10 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
   std::string hosts = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n";
   for (uint32_t number = 0; number < options.host_names.size(); ++number) {
     if (options.host_names[number].empty()) continue;
-    hosts += fmt::format("{} {}\n", ip_text(options.addresses.ip_of(number)),
-                         options.host_names[number]);
+    for (const auto& [subnet, ip] : options.addresses.attachments_of(number)) {
+      if (number == options.number || ip == options.addresses.ip_of(number))
+        hosts += fmt::format("{} {}\n", ip_text(ip), options.host_names[number]);
+    }
   }
   if (options.container) hosts += options.container->extra_hosts;
   std::string processors;

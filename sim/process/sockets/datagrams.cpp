@@ -39,7 +39,7 @@ void Sockets::receive_datagrams() {
   };
   for (SimUdp::Datagram& one : udp.take(kernel_.options.number, is_own_port)) {
     const SocketName from{kernel_.options.addresses.ip_of(one.from.ip), one.from.port};
-    const SocketName to{kernel_.options.addresses.ip_of(one.to.ip), one.to.port};
+    const SocketName to{kernel_.options.addresses.own_ip_towards(one.from.ip), one.to.port};
     const auto any = std::ranges::find_if(all_, &Socket::has_udp_port);
     Socket* receiver = any == all_.end() ? nullptr : (*any)->find_receiver(to, from);
     if (receiver == nullptr) {
@@ -166,7 +166,7 @@ void Socket::send_udp(Parcel datagram, SocketName to) {
                                             .ttl = datagram.ttl,
                                             .tos = datagram.tos});
   }
-  if (from.ip == 0) from.ip = to.ip == own_ip() ? own_ip() : INADDR_LOOPBACK;
+  if (from.ip == 0) from.ip = kernel_.options.addresses.is_own(to.ip) ? to.ip : INADDR_LOOPBACK;
   if (is_name_server(kernel_, to)) {
     if (std::optional<std::string> answer = answer_query(kernel_, datagram.bytes))
       take_datagram({std::move(*answer), {}, to, from.ip, 0, 64, 0});

@@ -6,6 +6,7 @@
 #include <sys/ioctl.h>
 
 #include <cstring>
+#include <span>
 
 #include "sim/process/sockets/socket_layer.h"
 
@@ -35,12 +36,24 @@ int list_interfaces(const SocketLayer& kernel, const Tracee& task, uint64_t addr
 
 }  // namespace
 
-std::array<Interface, 2> interfaces_of(const SocketLayer& kernel) {
-  const uint32_t ip = kernel.own_ip();
-  return {{{1, "lo", INADDR_LOOPBACK, IFF_UP | IFF_RUNNING | IFF_LOOPBACK, ARPHRD_LOOPBACK,
-            std::string(6, '\0'), 65536},
-           {2, "eth0", ip, IFF_UP | IFF_RUNNING, ARPHRD_ETHER,
-            "\2\1" + std::string(bytes_of(htonl(ip))), kMtu}}};
+std::vector<Interface> interfaces_of(const SocketLayer& kernel) {
+  const Addresses& addresses = kernel.options.addresses;
+  // Other machines may have the rest of 127.0.0.0/8.
+  const Subnet loopback{INADDR_LOOPBACK, static_cast<uint8_t>(addresses.table.empty() ? 16 : 8)};
+  std::vector<Interface> all = {{1, "lo", INADDR_LOOPBACK, IFF_UP | IFF_RUNNING | IFF_LOOPBACK,
+                                 ARPHRD_LOOPBACK, std::string(6, '\0'), 65536, loopback}};
+  for (const auto& [subnet, ip] : addresses.attachments_of(kernel.options.number)) {
+    all.push_back({static_cast<uint8_t>(all.size() + 1), fmt::format("eth{}", all.size() - 1), ip,
+                   IFF_UP | IFF_RUNNING, ARPHRD_ETHER, "\2\1" + std::string(bytes_of(htonl(ip))),
+                   kMtu, addresses.subnets[subnet]});
+  }
+  return all;
+}
+
+Interface interface_with(const SocketLayer& kernel, uint32_t ip) {
+  const std::vector<Interface> all = interfaces_of(kernel);
+  const auto found = std::ranges::find(all, ip, &Interface::ip);
+  return found != all.end() ? *found : all.front();
 }
 
 std::string interface_table(const SocketLayer& kernel) {
@@ -54,11 +67,16 @@ std::string interface_table(const SocketLayer& kernel) {
 }
 
 std::string route_table(const SocketLayer& kernel) {
-  return fmt::format(
+  const std::vector<Interface> all = interfaces_of(kernel);
+  std::string text = fmt::format(
       "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n"
-      "eth0\t00000000\t{:08X}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n"
-      "eth0\t{:08X}\t00000000\t0001\t0\t0\t0\t{:08X}\t0\t0\t0\n",
-      htonl(gateway_of(kernel.own_ip())), htonl(kernel.own_ip() & kSubnetMask), htonl(kSubnetMask));
+      "eth0\t00000000\t{:08X}\t0003\t0\t0\t0\t00000000\t0\t0\t0\n",
+      htonl(all[1].subnet.gateway));
+  for (const Interface& one : std::span(all).subspan(1)) {
+    text += fmt::format("{}\t{:08X}\t00000000\t0001\t0\t0\t0\t{:08X}\t0\t0\t0\n", one.name,
+                        htonl(one.ip & one.subnet.mask()), htonl(one.subnet.mask()));
+  }
+  return text;
 }
 
 std::optional<int> interface_ioctl(SocketLayer& kernel, const Tracee& task, uint32_t request,
@@ -82,7 +100,7 @@ std::optional<int> interface_ioctl(SocketLayer& kernel, const Tracee& task, uint
       case SIOCGIFDSTADDR:
       case SIOCGIFADDR: set_request_address(asked, one.ip); break;
       case SIOCGIFBRDADDR: set_request_address(asked, 0); break;
-      case SIOCGIFNETMASK: set_request_address(asked, kSubnetMask); break;
+      case SIOCGIFNETMASK: set_request_address(asked, one.subnet.mask()); break;
       case SIOCGIFHWADDR:
         asked.ifr_hwaddr.sa_family = one.hardware;
         one.mac.copy(asked.ifr_hwaddr.sa_data, one.mac.size());

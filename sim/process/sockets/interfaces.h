@@ -1,4 +1,4 @@
-// The network interfaces lo and eth0 of a machine and their routes, as programs ask for them.
+// The network interfaces of a machine and their routes, as programs ask for them.
 #pragma once
 
 #include "sim/process/sockets/socket.h"
@@ -15,10 +15,14 @@ struct Interface {
   uint16_t hardware;
   std::string mac;
   int mtu;
+  Subnet subnet;
 };
 
-// Returns lo and eth0, in this order.
-std::array<Interface, 2> interfaces_of(const SocketLayer& kernel);
+// Returns lo, and then one for each subnet of the machine. The first of these has the default
+// route.
+std::vector<Interface> interfaces_of(const SocketLayer& kernel);
+// The one with this address, or else lo.
+Interface interface_with(const SocketLayer& kernel, uint32_t ip);
 // Returns nullopt if `request` is no ioctl() about interfaces.
 std::optional<int> interface_ioctl(SocketLayer& kernel, const Tracee& task, uint32_t request,
                                    uint64_t address);

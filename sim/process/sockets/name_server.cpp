@@ -53,8 +53,8 @@ std::optional<std::vector<std::string>> names_for(const SocketLayer& kernel,
   if (!name.ends_with(kEnding) ||
       inet_pton(AF_INET, name.substr(0, name.size() - kEnding.size()).c_str(), &backwards) != 1)
     return std::nullopt;
-  const std::string found =
-      kernel.options.names->name_of(__builtin_bswap32(ntohl(backwards.s_addr)));
+  const std::string found = kernel.options.names->name_of(
+      kernel.options.addresses.machine_at(__builtin_bswap32(ntohl(backwards.s_addr))));
   if (found.empty()) return std::nullopt;
   std::string labels;
   for (std::string_view label : parts_of(found, '.')) {
@@ -66,17 +66,18 @@ std::optional<std::vector<std::string>> names_for(const SocketLayer& kernel,
 
 std::optional<std::vector<std::string>> addresses_for(SocketLayer& kernel,
                                                       const Question& question) {
-  const auto ips = kernel.options.names->addresses_of(question.name);
+  const auto machines = kernel.options.names->machines_of(question.name);
   // A name without a dot is more likely a service that the project lacks.
-  if (!ips && question.name.find('.') != std::string::npos)
+  if (!machines && question.name.find('.') != std::string::npos)
     kernel.refuse_host(printable(question.name));
-  if (!ips || ips->empty()) return std::nullopt;
+  if (!machines || machines->empty()) return std::nullopt;
   std::vector<std::string> all;
   if (question.type != ns_t_a) return all;
   // Replicas take turns.
   const size_t turn = kernel.sockets->lookup_counts[question.name]++ + kernel.options.number;
-  for (size_t i = 0; i < ips->size(); ++i)
-    all.emplace_back(bytes_of(htonl((*ips)[(turn + i) % ips->size()])));
+  for (size_t i = 0; i < machines->size(); ++i)
+    all.emplace_back(bytes_of(
+        htonl(kernel.options.addresses.ip_of((*machines)[(turn + i) % machines->size()]))));
   return all;
 }
 

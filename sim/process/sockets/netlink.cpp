@@ -42,7 +42,7 @@ std::string link_message(const Interface& one) {
 }
 
 std::string address_message(const Interface& one) {
-  ifaddrmsg head{AF_INET, kSubnetBits, IFA_F_PERMANENT, RT_SCOPE_UNIVERSE, one.index};
+  ifaddrmsg head{AF_INET, one.subnet.bits, IFA_F_PERMANENT, RT_SCOPE_UNIVERSE, one.index};
   if (one.flags & IFF_LOOPBACK) head.ifa_scope = RT_SCOPE_HOST;
   return std::string(bytes_of(head)) + ip_attribute(IFA_ADDRESS, one.ip) +
          ip_attribute(IFA_LOCAL, one.ip) + route_attribute(IFA_LABEL, one.name + '\0');
@@ -82,24 +82,29 @@ struct NetlinkRoute {
 
 // All other lists, such as that of neighbours, are empty.
 std::vector<std::string> netlink_list(const SocketLayer& kernel, uint16_t type, uint8_t family) {
-  const auto [lo, eth0] = interfaces_of(kernel);
-  if (type == RTM_GETLINK) return {link_message(lo), link_message(eth0)};
-  if (type == RTM_GETADDR) {
-    std::vector<std::string> all;
-    if (family != AF_INET6) all = {address_message(lo), address_message(eth0)};
-    if (family != AF_INET) all.push_back(ipv6_address_message(lo));
-    return all;
+  const std::vector<Interface> interfaces = interfaces_of(kernel);
+  const bool lists_routes = type == RTM_GETROUTE && family != AF_INET6;
+  std::vector<std::string> all;
+  if (lists_routes) {
+    all.push_back(NetlinkRoute{.interface = interfaces[1].index,
+                               .gateway = interfaces[1].subnet.gateway,
+                               .protocol = RTPROT_BOOT}
+                      .message());
   }
-  if (type != RTM_GETROUTE || family == AF_INET6) return {};
-  const NetlinkRoute outside{
-      .interface = eth0.index, .gateway = gateway_of(eth0.ip), .protocol = RTPROT_BOOT};
-  const NetlinkRoute subnet{.interface = eth0.index,
-                            .target = eth0.ip & kSubnetMask,
-                            .target_bits = kSubnetBits,
-                            .preferred_source = eth0.ip,
-                            .protocol = RTPROT_KERNEL,
-                            .scope = RT_SCOPE_LINK};
-  return {outside.message(), subnet.message()};
+  for (const Interface& one : interfaces) {
+    if (type == RTM_GETLINK) all.push_back(link_message(one));
+    if (type == RTM_GETADDR && family != AF_INET6) all.push_back(address_message(one));
+    if (!lists_routes || (one.flags & IFF_LOOPBACK) != 0) continue;
+    all.push_back(NetlinkRoute{.interface = one.index,
+                               .target = one.ip & one.subnet.mask(),
+                               .target_bits = one.subnet.bits,
+                               .preferred_source = one.ip,
+                               .protocol = RTPROT_KERNEL,
+                               .scope = RT_SCOPE_LINK}
+                      .message());
+  }
+  if (type == RTM_GETADDR && family != AF_INET) all.push_back(ipv6_address_message(interfaces[0]));
+  return all;
 }
 
 std::string look_up_link(const SocketLayer& kernel, std::string_view body) {
@@ -120,24 +125,29 @@ std::string look_up_route(SocketLayer& kernel, std::string_view body) {
   const auto given_ip = [&](uint16_t type) {
     return ntohl(number_at<uint32_t>(route_attribute_in<rtmsg>(body, type), 0));
   };
-  const auto [lo, eth0] = interfaces_of(kernel);
-  NetlinkRoute route{.interface = eth0.index,
+  const std::vector<Interface> all = interfaces_of(kernel);
+  const auto near = std::find_if(all.begin() + 1, all.end(), [&](const Interface& one) {
+    return one.subnet.contains(given_ip(RTA_DST));
+  });
+  const Interface& lo = all[0];
+  const Interface& way_out = near != all.end() ? *near : all[1];
+  NetlinkRoute route{.interface = way_out.index,
                      .target = given_ip(RTA_DST),
                      .target_bits = 32,
                      .source = given_ip(RTA_SRC),
                      .flags = RTM_F_CLONED};
   const bool is_loopback = route.target == 0 || kernel.options.addresses.is_loopback(route.target);
-  require(route.source == 0 || route.source == eth0.ip ||
+  require(route.source == 0 || kernel.options.addresses.is_own(route.source) ||
               kernel.options.addresses.is_loopback(route.source),
           ENETUNREACH);
-  if (route.source == 0) route.preferred_source = is_loopback ? lo.ip : eth0.ip;
-  if (is_loopback || route.target == eth0.ip) {
+  if (route.source == 0) route.preferred_source = is_loopback ? lo.ip : way_out.ip;
+  if (is_loopback || route.target == way_out.ip) {
     route.interface = lo.index;
     route.type = RTN_LOCAL;
     route.flags |= 0x8000'0000;  // RTCF_LOCAL
   } else {
     require(!kernel.options.addresses.is_loopback(route.source), EINVAL);
-    if (((route.target ^ eth0.ip) & kSubnetMask) != 0) route.gateway = gateway_of(eth0.ip);
+    if (near == all.end()) route.gateway = way_out.subnet.gateway;
   }
   // Scripts count the words of `ip route get` from either end, so the user must be among them.
   return route.message() + route_attribute(RTA_UID, bytes_of(kernel.caller().user.uid.real));

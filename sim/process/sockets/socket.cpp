@@ -29,10 +29,6 @@ int errno_of(TcpStatus status) {
   return EIO;
 }
 
-SocketName name_of(const SocketLayer& kernel, TcpAddress address) {
-  return {kernel.options.addresses.ip_of(address.ip), address.port};
-}
-
 }  // namespace
 
 Sockets::Sockets(SocketLayer& kernel)
@@ -103,8 +99,10 @@ void Socket::use_wire(TcpSocket wire) {
   wire_ = wire;
   kernel_.sockets->by_wire_[wire] = this;
   if (!is_listening) {
-    local = name_of(kernel_, kernel_.options.tcp->local_address(wire));
-    peer = name_of(kernel_, kernel_.options.tcp->remote_address(wire));
+    const Addresses& all = kernel_.options.addresses;
+    const TcpAddress remote = kernel_.options.tcp->remote_address(wire);
+    local = {all.own_ip_towards(remote.ip), kernel_.options.tcp->local_address(wire).port};
+    peer = {all.ip_of(remote.ip), remote.port};
   }
   apply_options();
   kernel_.sockets->poller_->watch(wire, kTcpReadable | kTcpWritable | kTcpPeerEnded | kTcpEdge);
@@ -148,7 +146,7 @@ void Socket::listen(int backlog) {
   if (family == AF_INET && local.port == 0) bind(local);
   const bool shares = option(SOL_SOCKET, SO_REUSEPORT) != 0;
   const bool needs_wire = family == AF_INET && local.version != IpVersion::k6 &&
-                          (local.ip == 0 || local.ip == own_ip());
+                          (local.ip == 0 || kernel_.options.addresses.is_own(local.ip));
   for (const Socket* other : kernel_.sockets->all_) {
     if (family != AF_INET || !other->is_listening || !other->local.overlaps(local)) continue;
     require(shares && other->option(SOL_SOCKET, SO_REUSEPORT) != 0, EADDRINUSE);
@@ -235,8 +233,12 @@ int Socket::connect(SocketName name) {
       has_ephemeral_port_ |= local.port == 0;
       if (local.port == 0) bind(local);
       local.version = name.version;
-      if (local.ip == 0)
-        local.ip = kernel_.options.addresses.is_loopback(name.ip) ? INADDR_LOOPBACK : own_ip();
+      const Addresses& all = kernel_.options.addresses;
+      if (local.ip == 0) {
+        local.ip = all.is_loopback(name.ip) ? INADDR_LOOPBACK
+                   : all.is_own(name.ip)    ? name.ip
+                                            : all.own_ip_towards(all.machine_at(name.ip));
+      }
     }
     if (!has_connections()) {
       require(family != AF_UNIX || find_receiver(name) != nullptr, ECONNREFUSED);

@@ -117,7 +117,6 @@ class Socket final : public OpenFile, public std::enable_shared_from_this<Socket
 
   bool has_connections() const { return kind == SOCK_STREAM || kind == SOCK_SEQPACKET; }
   bool has_wire() const { return wire_ != TcpSocket{}; }
-  uint32_t own_ip() const;
   bool is_on_this_machine(uint32_t ip) const;
   void require_route(uint32_t source_ip, uint32_t target_ip) const;
   void require_version(const SocketName& target) const;

@@ -67,10 +67,9 @@ std::string Sockets::table(int kind, bool is_ipv6) const {
   return text;
 }
 
-uint32_t Socket::own_ip() const { return kernel_.own_ip(); }
-
 bool Socket::is_on_this_machine(uint32_t ip) const {
-  return ip == 0 || ip == own_ip() || kernel_.options.addresses.is_loopback(ip);
+  return ip == 0 || kernel_.options.addresses.is_own(ip) ||
+         kernel_.options.addresses.is_loopback(ip);
 }
 
 void Socket::require_route(uint32_t source_ip, uint32_t target_ip) const {

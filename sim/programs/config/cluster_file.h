@@ -87,7 +87,6 @@ struct ClusterSetup {
   std::vector<std::string> node_names;
   Neighbours all_services;  // as machines see them that are no services
   os::Addresses addresses;  // at the boot
-  std::set<uint32_t> gateways;
   std::vector<TestTemplate> templates;
   ComposeRecord compose;                   // its `config` is there if the cluster has a project
   std::map<std::string, ImagePtr> images;  // by their real paths or tags

@@ -63,7 +63,7 @@ bool ClusterSetup::needs_traffic() const {
 }
 
 bool ClusterSetup::can_move(size_t number) const {
-  return service(number) != nullptr && service(number)->first_address && !is_spared(number);
+  return service(number) != nullptr && !service(number)->has_fixed_address && !is_spared(number);
 }
 
 // The services of a project start one after the other, and may migrate databases on the way.

@@ -38,6 +38,11 @@ struct ServiceCommand {
 };
 
 struct Service {
+  struct Attachment {
+    std::set<std::string> aliases;
+    std::optional<uint32_t> address;
+  };
+
   std::string name;
   std::string image;
   bool is_built = false;
@@ -57,11 +62,9 @@ struct Service {
   std::string host_name;
   std::string full_name;  // with its domain, if it has one
   std::string container_name;
-  std::map<std::string, std::set<std::string>> networks;  // its aliases, by Docker's name of each
-  std::map<std::string, std::string> links;               // the service for each alias
-  std::multimap<std::string, std::string> extra_hosts;    // addresses by name
-  std::optional<uint32_t> address;
-  std::optional<uint32_t> first_address;  // of the first of its networks that has a subnet
+  std::map<std::string, Attachment> networks;           // by the name that Docker gives to each
+  std::map<std::string, std::string> links;             // the service for each alias
+  std::multimap<std::string, std::string> extra_hosts;  // addresses by name
   std::set<std::string> ports;
 };
 
@@ -80,8 +83,7 @@ struct Project {
   std::string folder;  // a whole path
   std::string name;
   std::vector<Service> services;
-  std::optional<uint32_t> first_address;  // of the first network that has a subnet
-  std::set<uint32_t> gateways;
+  std::map<std::string, os::Subnet> subnets;  // of those networks that name one
 };
 
 // Tells by its name or its first character whether a file is no cluster file.

@@ -71,6 +71,12 @@ uint32_t ConfigValue::address() const {
   return ip;
 }
 
+uint8_t ConfigValue::subnet_bits() const {
+  const size_t slash = text().find('/');
+  if (slash == std::string::npos) refuse();
+  return static_cast<uint8_t>(number_in(text().substr(slash + 1), 32));
+}
+
 void ConfigValue::add_unread_keys(const std::string& name, std::set<std::string>& keys) const {
   if (!*this) return;
   if (datum_->is_collection()) {

@@ -38,6 +38,7 @@ class ConfigValue {
   Duration span() const;
   // Also takes a subnet.
   uint32_t address() const;
+  uint8_t subnet_bits() const;
 
   // Counts a key as read.
   void accept(const std::string& key) const { (*this)[key]; }

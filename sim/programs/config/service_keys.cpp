@@ -52,14 +52,19 @@ ServiceCommand service_command_in(const ConfigValue& keys) {
   return command;
 }
 
-// Returns the first address that Docker would give to a container, if the network names any.
-std::optional<uint32_t> first_address_in(const ConfigValue& network) {
+std::optional<os::Subnet> subnet_of(const ConfigValue& network) {
   for (const ConfigValue& range : network["ipam"]["config"].items()) {
     const ConfigValue subnet = range["subnet"];
-    if (subnet && subnet.text().find(':') == std::string::npos)
-      return (range["ip_range"] ? range["ip_range"] : subnet).address() + 2;
+    if (!subnet || subnet.text().find(':') != std::string::npos) continue;
+    const uint32_t first = (range["ip_range"] ? range["ip_range"] : subnet).address();
+    const uint32_t gateway = range["gateway"] ? range["gateway"].address() : first + 1;
+    return os::Subnet{first + 2, subnet.subnet_bits(), gateway};
   }
   return std::nullopt;
+}
+
+std::string network_name(const ConfigValue& top, const std::string& key) {
+  return top["networks"][key]["name"].text(top["name"].text() + "_" + key);
 }
 
 class ServiceReader {
@@ -167,22 +172,15 @@ class ServiceReader {
     }
   }
 
-  std::string network_name(const std::string& key) const {
-    return top_["networks"][key]["name"].text(project_.name + "_" + key);
-  }
-
   void read_names() {
     service.host_name = keys_["hostname"].text();
     service.container_name = keys_["container_name"].text();
-    if (keys_["networks"].entries().empty()) service.networks[network_name("default")];
+    if (keys_["networks"].entries().empty()) service.networks[network_name(top_, "default")];
     for (const auto& [key, network] : keys_["networks"].entries()) {
-      const std::vector<std::string> aliases = network["aliases"].texts();
-      service.networks[network_name(key)].insert(aliases.begin(), aliases.end());
-      if (!service.first_address) service.first_address = first_address_in(top_["networks"][key]);
+      Service::Attachment& attachment = service.networks[network_name(top_, key)];
+      for (const std::string& alias : network["aliases"].texts()) attachment.aliases.insert(alias);
+      if (network["ipv4_address"]) attachment.address = network["ipv4_address"].address();
       if (network["ipv6_address"]) lack("`ipv6_address`");
-      if (!network["ipv4_address"]) continue;
-      if (service.address) lack("a second `ipv4_address`");
-      service.address = network["ipv4_address"].address();
     }
     if (keys_["domainname"] && keys_["hostname"])
       service.full_name = service.host_name + "." + keys_["domainname"].text();
@@ -314,14 +312,9 @@ void read_services(const Datum& config, Project& project, std::set<std::string>&
                                   kProgramNodesMax));
   if (!reasons.empty()) throw ProjectError{fmt::to_string(fmt::join(reasons, "; "))};
   for (const auto& [name, network] : top["networks"].entries()) {
-    if (const std::optional<uint32_t> first = first_address_in(network); !project.first_address)
-      project.first_address = first;
-    for (const ConfigValue& range : network["ipam"]["config"].items()) {
-      if (const ConfigValue gateway = range["gateway"];
-          gateway && gateway.text().find(':') == std::string::npos)
-        project.gateways.insert(gateway.address());
-    }
-    network.accept("name");
+    const std::string own_name = network_name(top, name);
+    if (const std::optional<os::Subnet> subnet = subnet_of(network))
+      project.subnets[own_name] = *subnet;
     network.add_unread_keys("networks", ignored);
   }
   for (const auto& [name, volume] : top["volumes"].entries()) {

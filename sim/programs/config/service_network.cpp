@@ -1,5 +1,4 @@
-// Gives the machines of a project their addresses and names. A container has one address for all
-// its networks.
+// Gives the machines of a project their addresses and names.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,14 +9,32 @@
 namespace tally::sim {
 namespace {
 
-// For machines whose networks name no subnet.
-uint32_t usual_first_address(const Project& project) {
-  constexpr uint32_t kDockersFirst = 0xac12'0002;  // 172.18.0.2
-  if (project.first_address) return *project.first_address;
+// By the names of the networks that services use. Docker counts from 172.18.0.0/16 on.
+std::map<std::string, os::Subnet> subnets_of(const Project& project) {
+  constexpr uint32_t kStep = 1 << 16;
+  std::map<std::string, os::Subnet> all;
   for (const Service& service : project.services) {
-    if (service.address) return (*service.address & ~uint32_t{0xff}) + 2;
+    for (const auto& [name, attachment] : service.networks) {
+      if (project.subnets.contains(name)) {
+        all[name] = project.subnets.at(name);
+      } else if (attachment.address) {  // of an external network
+        const uint32_t base = *attachment.address & ~uint32_t{0xff};
+        all[name] = {base + 2, 24, base + 1};
+      }
+    }
   }
-  return kDockersFirst;
+  uint32_t base = 0xac12'0000;
+  const auto is_taken = [&](const auto& one) {
+    return one.second.contains(base) || one.second.first_ip / kStep == base / kStep;
+  };
+  for (const Service& service : project.services) {
+    for (const auto& [name, attachment] : service.networks) {
+      while (!all.contains(name) && std::ranges::any_of(all, is_taken) && base >> 24 == 172)
+        base += kStep;
+      all.try_emplace(name, os::Subnet{base + 2, 16, base + 1});
+    }
+  }
+  return all;
 }
 
 // A null `asker` is on all networks.
@@ -31,8 +48,9 @@ Neighbours neighbours_of(const Project& project, uint32_t first, const Service* 
         service.container_name.empty()
             ? fmt::format("{}-{}-{}", project.name, service.name, replica.number)
             : service.container_name;
-    for (auto [network, names] : service.networks) {
+    for (const auto& [network, attachment] : service.networks) {
       if (asker != nullptr && !asker->networks.contains(network)) continue;
+      std::set<std::string> names = attachment.aliases;
       all.names.try_emplace(number, container + "." + network);
       names.insert({service.name, replica.name(), container, service.host_name, service.full_name});
       names.erase("");
@@ -59,26 +77,38 @@ Neighbours neighbours_of(const Project& project, uint32_t first, const Service* 
 void give_addresses(const Project& project, ClusterSetup& setup) {
   const std::vector<Replica> replicas = project.replicas();
   const size_t first = setup.node_names.size() - replicas.size();
-  std::vector<uint32_t>& table = setup.addresses.table;
-  table.assign(setup.node_names.size() + kProgramClientsMax + 1, 0);
+  os::Addresses& addresses = setup.addresses;
+  addresses.subnets.clear();
+  addresses.table.resize(setup.node_names.size() + kProgramClientsMax + 1);
+  std::map<std::string, size_t> positions;
+  for (const auto& [name, subnet] : subnets_of(project)) {
+    positions[name] = addresses.subnets.size();
+    addresses.subnets.push_back(subnet);
+  }
+  // Fixed addresses come first, and machines that are no services last: most of them never run.
+  std::vector<std::pair<size_t, size_t>> waiting;  // the machine and the subnet
   for (size_t number = first; const Replica& replica : replicas) {
-    if (const std::optional<uint32_t> ip = replica.service->address) {
-      if (std::ranges::count(table, *ip) > 0)
-        refuse_service(*replica.service,
-                       "two containers have the `ipv4_address` " + os::ip_text(*ip));
-      table[number] = *ip;
+    for (const auto& [name, attachment] : replica.service->networks) {
+      if (!attachment.address) {
+        waiting.emplace_back(number, positions.at(name));
+      } else if (addresses.is_vacant(*attachment.address)) {
+        addresses.table[number][positions.at(name)] = *attachment.address;
+      } else {
+        refuse_service(*replica.service, "two containers have the `ipv4_address` " +
+                                             os::ip_text(*attachment.address));
+      }
     }
     ++number;
   }
-  setup.gateways = project.gateways;
-  const uint32_t usual = usual_first_address(project);
-  for (size_t number = 0; number < table.size(); ++number) {
-    if (table[number] != 0) continue;
-    const bool is_service = number >= first && number - first < replicas.size();
-    uint32_t ip =
-        is_service ? replicas[number - first].service->first_address.value_or(usual) : usual;
-    while (std::ranges::count(table, ip) > 0 || setup.gateways.contains(ip)) ++ip;
-    table[number] = ip;
+  for (size_t number = 0; number < addresses.table.size(); ++number) {
+    if (number >= first && number < setup.node_names.size()) continue;
+    for (const auto& [name, position] : positions) waiting.emplace_back(number, position);
+  }
+  std::vector<os::Subnet> rests = addresses.subnets;
+  for (const auto& [number, position] : waiting) {
+    uint32_t& ip = rests[position].first_ip;
+    while (!addresses.is_vacant(ip) || ip == rests[position].gateway) ++ip;
+    addresses.table[number][position] = ip;
   }
 }
 
@@ -90,8 +120,8 @@ void connect_services(const Project& project, bool fixes_addresses, ClusterSetup
     const Service& service = *replica.service;
     ServiceRules& rules = *setup.nodes[number++].service;
     rules.neighbours = neighbours_of(project, first, &service);
-    if (!fixes_addresses && !service.address)
-      rules.first_address = service.first_address.value_or(usual_first_address(project));
+    const auto is_given = [](const auto& one) { return one.second.address.has_value(); };
+    rules.has_fixed_address = fixes_addresses || std::ranges::any_of(service.networks, is_given);
   }
 }
 

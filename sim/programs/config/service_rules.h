@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -48,8 +47,7 @@ struct ServiceRules {
   bool is_health_awaited = false;  // by another service
   std::string host_line;           // its own names in its /etc/hosts
   Neighbours neighbours;
-  // Where the search for another address begins. Nullopt: its address is fixed.
-  std::optional<uint32_t> first_address;
+  bool has_fixed_address = false;
   int stop_signal = 0;
   Duration stop_time = ms(10'000);
   std::set<std::string> ports;

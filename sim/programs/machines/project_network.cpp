@@ -28,25 +28,21 @@ void ProjectNetwork::connect(MachineOptions& options) const {
     options.host_names.push_back(!is_service                ? setup.host_name(number)
                                  : number == options.number ? own->host_line
                                                             : "");
-    if (is_service && !near.names.contains(number)) options.addresses.apart.insert(number);
   }
   if (!setup.has_project()) return;
   os::NameDirectory& names = options.names.emplace();
-  names.addresses_of = [this,
-                        &near](const std::string& name) -> std::optional<std::vector<uint32_t>> {
-    std::vector<uint32_t> ips;
-    const auto found = near.by_name.find(name);
-    if (found == near.by_name.end())
-      return programs_.setup.all_services.by_name.contains(name) ? std::optional(ips)
-                                                                 : std::nullopt;
-    for (const uint32_t number : found->second) {
-      if (is_running(number)) ips.push_back(addresses_.ip_of(number));
+  names.machines_of = [this, &near](const std::string& name) {
+    std::optional<std::vector<uint32_t>> found;
+    if (near.by_name.contains(name)) {
+      found = near.by_name.at(name);
+      std::erase_if(*found, [&](uint32_t number) { return !is_running(number); });
+    } else if (programs_.setup.all_services.by_name.contains(name)) {
+      found.emplace();
     }
-    return ips;
+    return found;
   };
-  names.name_of = [this, &near](uint32_t ip) {
-    const auto found = near.names.find(addresses_.machine_at(ip));
-    return found != near.names.end() && is_running(found->first) ? found->second : "";
+  names.name_of = [this, &near](uint32_t number) {
+    return near.names.contains(number) && is_running(number) ? near.names.at(number) : "";
   };
 }
 
@@ -55,14 +51,19 @@ void ProjectNetwork::connect(MachineOptions& options) const {
 void ProjectNetwork::move(uint32_t number) {
   const ClusterSetup& setup = programs_.setup;
   CHECK(setup.can_move(number));
-  uint32_t ip = *setup.service(number)->first_address;
-  while (!addresses_.is_vacant(ip) || setup.gateways.contains(ip) ||
-         ip == setup.addresses.ip_of(number))
-    ++ip;
-  const uint32_t old = std::exchange(addresses_.table[number], ip);
-  for (Program* program : programs_.all) program->machine().set_address(number, ip);
-  programs_.say(number, fmt::format("loses the address {}, and will have {}", os::ip_text(old),
-                                    os::ip_text(ip)));
+  for (auto& [position, address] : addresses_.table[number]) {
+    const os::Subnet& subnet = addresses_.subnets[position];
+    uint32_t ip = subnet.first_ip;
+    while (!addresses_.is_vacant(ip) || ip == subnet.gateway ||
+           ip == setup.addresses.table[number].at(position))
+      ++ip;
+    if (!subnet.contains(ip)) continue;
+    programs_.say(number, fmt::format("loses the address {}, and will have {}",
+                                      os::ip_text(address), os::ip_text(ip)));
+    address = ip;
+  }
+  for (Program* program : programs_.all)
+    program->machine().set_addresses(number, addresses_.table[number]);
 }
 
 }  // namespace tally::sim

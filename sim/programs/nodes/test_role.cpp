@@ -101,7 +101,8 @@ void TestRole::run_node() {
     const bool is_timed = calm_ != nullptr && !calm_->is_cut_short;
     attempt_ = std::make_unique<Attempt>(programs_.now(), is_timed ? 10 * calm_->call_count : 0);
     if (programs_.setup.tests_after_healing && !is_load_)
-      programs_.say(number(), "was only load so far, and its next run decides");
+      programs_.say(number(), "was only load so far, and its next run decides",
+                    TraceLine::kDecidingRun);
     launch(program_.launch().start);
     begin_experiment();
     program_.machine().close_input();

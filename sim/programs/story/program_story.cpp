@@ -68,6 +68,16 @@ class LogRater {
   std::set<std::string> recent_shapes_;  // since the last fault
 };
 
+// Errors during the faults are to be expected. `interests` has those of the lines so far.
+void play_load_down(const std::vector<TraceLine>& lines, Who test,
+                    std::vector<Interest>& interests) {
+  for (size_t i = 0; i < interests.size(); ++i) {
+    if (!lines[i].is_log()) continue;
+    interests[i] = lines[i].who == test || interests[i] > Interest::kNewError ? Interest::kNone
+                                                                              : Interest::kNewLog;
+  }
+}
+
 std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
                                    const std::function<bool(const TraceLine&)>& is_involved) {
   constexpr int kRequestLinesMax = 16;
@@ -80,14 +90,15 @@ std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
   LogRater logs;
   std::vector<Interest> interests;
   for (const TraceLine& line : lines) {
-    if (line.is_fault()) logs.on_fault();
+    if (line.is_fault() || line.kind == TraceLine::kDecidingRun) logs.on_fault();
+    if (line.kind == TraceLine::kDecidingRun) play_load_down(lines, line.who, interests);
     if (is_program_start(line)) logs.on_start(line);
     if (has_faults ? line.is_fault() : is_request_line(line)) is_calm = false;
     const bool is_last = !blames_requests && interests.size() + kEndingCount >= lines.size();
     Interest& interest = interests.emplace_back(Interest::kNone);
     if (line.kind == TraceLine::kDrawnDelay) continue;
     if (line.is_fault() || line.who.kind == Who::kPhase || line.kind == TraceLine::kDelay ||
-        is_involved(line) || is_last) {
+        line.kind == TraceLine::kDecidingRun || is_involved(line) || is_last) {
       interest = Interest::kEssential;
     } else if (is_request_line(line)) {
       if (has_few_requests) interest = Interest::kEssential;
