@@ -129,7 +129,7 @@ std::string closest_word(std::string_view word, std::span<const std::string> can
   constexpr size_t kPrefixBytesMin = 3;
   if (word.size() > kWordBytesMax) return {};
   std::string closest;
-  size_t closest_distance = 0;
+  std::pair<size_t, size_t> closest_rank;
   for (const std::string& candidate : candidates) {
     const size_t shorter = std::min(word.size(), candidate.size());
     const bool is_prefix =
@@ -137,9 +137,11 @@ std::string closest_word(std::string_view word, std::span<const std::string> can
         word.substr(0, shorter) == std::string_view(candidate).substr(0, shorter);
     const size_t distance = is_prefix ? 1 : edit_distance(word, candidate);
     if (distance > 1 + shorter / 5) continue;
-    if (!closest.empty() && distance >= closest_distance) continue;
+    // Of two that begin alike, the one that has more of the word.
+    const std::pair rank(distance, is_prefix ? word.size() - shorter : 0);
+    if (!closest.empty() && rank >= closest_rank) continue;
     closest = candidate;
-    closest_distance = distance;
+    closest_rank = rank;
   }
   return closest;
 }

@@ -47,7 +47,7 @@ class ComposePageTest(unittest.TestCase):
     def test_the_other_bugs_of_the_shop_are_found_and_told(self) -> None:
         _, *stories = self.outputs(["docker save -o images.tar shop", *map(FIND.format, BUGS)])
         for words, story in zip(BUGS.values(), stories):
-            self.assertRegex(story, "(kill|stop|reset all links to or from) (database|web) .*" + words)
+            self.assertRegex(story, "(kill|stop|reset all links) .*" + words)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests what becomes of a test that was not written for faults."""
 
-from projects import REDIS, ProjectTest, after, once
+from projects import REDIS, ProjectTest, after, mount, once
 from simulated import testing
 from toys import fault
 
@@ -27,11 +27,14 @@ class OrdinaryTest(ProjectTest):
         self.assertIn("began 30,000 ms (recovers_within_ms) or more after the last", self.text)
 
     def test_the_story_is_about_the_deciding_run(self):
-        self.project(TWICE, db=database("[ -e /was ] && exec sleep 999; :>/was"), tests=once(PINGS))
+        shared = {"volumes": [mount("v", "/v")]}
+        broken = "[ -e /was ] && exec tail -s 0.01 -f /v/asked; :>/was; :>/v/asked"
+        self.project(TWICE, db=database(broken, **shared), tests=once(
+            f"sleep 1.5; echo error: unable >>/v/asked; sleep 0.03; {PINGS}", **shared))
         self.said(KILL, codes=(1,))
         load, _, rest = self.sim("explain", "story.txtpb", codes=(1,)).partition("next run decides")
         self.assertNotRegex(load, r"ms  tests +\|")
-        self.assertRegex(rest, r"ms  tests +\| error: no")
+        self.assertRegex(rest, r"(?s)ms  db +\| error: unable.* ms  tests +\| error: no")
 
     def test_the_application_gets_its_time_to_recover(self):
         slow = database("[ -e /was ] && sleep 20; :>/was")
@@ -78,6 +81,8 @@ class OrdinaryTest(ProjectTest):
         self.assertNotIn("test_after_healing", self.text)
 
     def test_the_field_needs_a_test_and_servers(self):
+        self.project("test_after_heal: true", tests=once(":"))
+        self.assertIn("Did you mean 'test_after_healing'?", self.error())
         for fields in "test_after_healing: true", TWICE:
             self.project(fields, tests=once(":"))
             self.assertIn("test_after_healing needs a `test`, and servers", self.error())

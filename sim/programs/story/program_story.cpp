@@ -165,10 +165,11 @@ void focus_on_quoted_error(const std::vector<TraceLine>& lines, const FailureTex
     if (!line.is_log() || std::chrono::abs(line.at - lines[error].at) > kLogBurstTime) continue;
     const bool is_near =
         line.who == lines[error].who && i + kNearMax >= error && i <= error + kNearMax;
+    const bool may_be_cause = line.who != lines[error].who && is_error(line);
     // Python prints its indented frames before the error, and most languages print theirs after it.
     if (is_near && (i + 1 >= error || is_error(line) || line.words.starts_with(' '))) {
       interests[i] = Interest::kEssential;
-    } else if (i > error || interests[i] == Interest::kEssential) {
+    } else if (i > error || (interests[i] == Interest::kEssential && !may_be_cause)) {
       interests[i] = Interest::kNone;
     }
     if (line.words.find_first_not_of(" ^~") == line.words.npos) interests[i] = Interest::kNone;
