@@ -183,6 +183,7 @@ struct RunResult {
   std::map<std::string, uint64_t> reached;
   // What the user should know although it changes no verdict, and how often it has happened.
   std::map<std::string, uint64_t> remarks;
+  std::set<std::string> warnings;  // those remarks that a sweep must not fold away
   // A hash of each thing outside the RunSpec on which the run depends, such as a file, by name.
   std::map<std::string, uint64_t> inputs;
   // One item per node of a cluster file. The records are empty unless the run is traced.

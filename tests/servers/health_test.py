@@ -58,6 +58,7 @@ class HealthTest(ProjectTest):
         self.said(KILL)
         self.assertIn("a never gets healthy, so its health is not checked; the health check",
                       " ".join(self.text.split()))
+        self.assertIn("warning: a never gets healthy", self.sweep("1..4"))
         self.project(a=sick, b=staying(depends_on=after(a="healthy")))
         self.assertIn("missing: command not found", self.error())
 
@@ -73,6 +74,11 @@ class HealthTest(ProjectTest):
                                **check("ls /t/up", interval="1s")),
                      b=staying(**check(":", start_period="1m30s")))
         self.said(KILL, codes=(1,))
+
+    def test_a_job_may_end_before_its_first_check(self):
+        for seconds, interval, code in (9, "30s", 0), (1, "30s", 1), (9, "6s", 1):
+            self.project(a=once(f"sleep {seconds}", **check("false", interval=interval)))
+            self.said(codes=(code,))
 
     def test_a_slow_check_gets_advice(self):
         self.project(a=staying(**check("sleep 45")), b=staying(depends_on=after(a="healthy")))

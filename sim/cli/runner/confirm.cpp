@@ -250,6 +250,8 @@ Trial try_without_faults(const SweepOptions& options, const std::function<bool()
                sim::activity_text(trial.activity));
     std::fflush(stdout);
   }
+  for (const std::string& warning : result.warnings)
+    fmt::print(stderr, "{}", sim::wrapped(program_name() + ": ", "warning: " + warning));
   if (may_go_on) {
     if (const std::string names = sim::isolated_nodes_text(trial.activity);
         !names.empty() && !options.subject.source.compose.has_config()) {

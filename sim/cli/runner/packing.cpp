@@ -25,7 +25,7 @@ void list_fields(auto& each, sim::RunResult& run) {
        run.work.checks, run.work.steps, run.work.places, run.scene, run.properties,
        run.frames_corrupted, run.member_changes, run.disk_losses, run.first_fault_event, run.record,
        run.cpu_ns, run.sharing_problem, run.also, run.test, run.longest_without_service,
-       run.work.longest_delay_us, run.sides);
+       run.work.longest_delay_us, run.sides, run.warnings);
 }
 
 void list_fields(auto& each, sim::TestRun& test) {

@@ -153,6 +153,7 @@ void Findings::call_vacuous(const std::string& why) {
 }
 
 void Findings::conclude(RunResult& result) {
+  result.warnings = warnings_;
   if (!failure_ && outlived_ && doubt_.empty()) fail_with(*outlived_);
   if (failure_) {
     result.cycle = failure_->cycle;

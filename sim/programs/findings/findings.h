@@ -44,6 +44,8 @@ class Findings {
   // What the user should know, although it changes no verdict.
   void remark(const std::string& text, uint64_t count = 1) { remarks_[text] += count; }
   void remark_once(const std::string& text) { remarks_[text] = 1; }
+  // A remark about the project itself, which a sweep prints before its first seed.
+  void warn(const std::string& text) { remark_once(*warnings_.insert(text).first); }
   // Without a violation, these make the run undecided or vacuous. They ignore "".
   void doubt(const std::string& why);
   void call_vacuous(const std::string& why);
@@ -87,6 +89,7 @@ class Findings {
   std::vector<Violation> also_;
   std::optional<Finding> outlived_;  // the first known one that has not ended the run
   std::map<std::string, uint64_t> remarks_;
+  std::set<std::string> warnings_;
   std::string doubt_;
   std::string vacuity_;
   bool has_run_ended_ = false;

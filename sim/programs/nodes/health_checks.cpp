@@ -60,7 +60,7 @@ void HealthChecks::judge(Life& life) {
   programs_.say(program_.number(), text);
   // Simulated disks may be slower than the user's, so this ends no boot.
   if (rules_.is_health_awaited && !has_ever_passed_) {
-    programs_.findings.remark_once(
+    programs_.findings.warn(
         fmt::format("{} {}, so compose would not start the services that wait for it",
                     printable(programs_.setup.host_name(program_.number())), text));
   }

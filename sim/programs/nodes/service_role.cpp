@@ -110,7 +110,7 @@ void ServiceRole::give_up_on_health() {
     return;
   has_given_up_on_health_ = true;
   operator_.set_checking(false);
-  programs_.findings.remark(
+  programs_.findings.warn(
       fmt::format("{} never gets healthy, so its health is not checked; {}", name(), symptom()));
 }
 
@@ -187,7 +187,10 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
 
 bool ServiceRole::is_job_done() {
   if (rules_.runs_once) return true;
-  if (rules_.must_get_healthy && !has_been_healthy()) return false;
+  // A server goes to the background soon. What ends later, but before its first check, may be a
+  // job.
+  const bool looks_like_server = age() < ms(5000) || (health_ && health_->has_checked_since({}));
+  if (rules_.must_get_healthy && !has_been_healthy() && looks_like_server) return false;
   if (programs_.faults.has_begun()) return judge_end_after_fault();
   if (program_.launch().probe || !rules_.ports.empty() || program_.recorder().accepted_at())
     programs_.findings.remark(
