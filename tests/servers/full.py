@@ -197,8 +197,8 @@ class FullTest(ClusterTest):
                 ("zookeeper/stale-read", "sh", LOST_WRITE)):
             with self.subTest(name):
                 testing.require(program)
-                self.assertIn(words, self.sim("run", "--scenario", example(f"{name}"),
-                                              "--trace", "text"))
+                text = self.sim("run", "--scenario", example(f"{name}"), "--trace", "text")
+                self.assertIn(words, " ".join(text.split()))
 
     def test_a_sweep_of_consul_goes_on_past_its_empty_node_id(self):
         text = example("consul/cluster").read_text() + 'known: "Failed to setup node ID"'
