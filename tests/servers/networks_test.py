@@ -55,6 +55,10 @@ class NamesTest(ProjectTest):
         self.assertRegex(unknown, "^81 83 00 01 00 00 ")
         self.assertIn(b"shop-web-1\x0cshop_default\0", bytes.fromhex(name))
 
+    def test_replicas_take_turns_in_getaddrinfo(self):
+        self.project(a=once(IP + "for n in 1 2 3; do ip web; done"), web=staying(scale=3))
+        self.assertCountEqual(self.said(), ["172.18.0.3", "172.18.0.4", "172.18.0.5"])
+
     def test_only_a_running_service_has_its_name(self):
         self.project(a=staying(), b=staying(IP + "while sleep 0.5; do ip a; done"))
         for kind, answers in ("KILL", {"none", "172.18.0.2"}), ("PAUSE", {"172.18.0.2"}):
