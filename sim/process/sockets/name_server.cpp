@@ -104,7 +104,8 @@ std::optional<std::string> answer_query(SocketLayer& kernel, std::string_view qu
     ++count;
   }
   // It is a response, of a server that offers recursion, which the question may have desired.
-  const size_t flags = 0x8080 | (query[2] & 1) << 8 | (found ? ns_r_noerror : ns_r_nxdomain);
+  const auto flags =
+      static_cast<size_t>(0x8080 | (query[2] & 1) << 8 | (found ? ns_r_noerror : ns_r_nxdomain));
   return std::string(query.substr(0, 2)) + two_bytes(flags) + two_bytes(1) + two_bytes(count) +
          two_bytes(0) + two_bytes(0) + std::string(question->bytes) + records;
 }

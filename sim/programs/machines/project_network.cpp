@@ -61,6 +61,7 @@ void ProjectNetwork::move(uint32_t number) {
     programs_.say(number, fmt::format("loses the address {}, and will have {}",
                                       os::ip_text(address), os::ip_text(ip)));
     address = ip;
+    CHECK(addresses_.machine_at(ip) == number, "two machines have one address");
   }
   for (Program* program : programs_.all)
     program->machine().set_addresses(number, addresses_.table[number]);
