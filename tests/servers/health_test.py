@@ -75,8 +75,8 @@ class HealthTest(ProjectTest):
                      b=staying(**check(":", start_period="1m30s")))
         self.said(KILL, codes=(1,))
 
-    def test_a_job_may_end_before_its_first_check(self):
-        for seconds, interval, code in (9, "30s", 0), (1, "30s", 1), (9, "6s", 1):
+    def test_a_late_end_before_the_first_check_is_undecided(self):
+        for seconds, interval, code in (9, "30s", 4), (1, "30s", 1), (9, "6s", 1):
             self.project(a=once(f"sleep {seconds}", **check("false", interval=interval)))
             self.said(codes=(code,))
 

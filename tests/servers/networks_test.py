@@ -130,6 +130,12 @@ class AddressesTest(ProjectTest):
             self.project(fields, a=staying(IP + "ip a", **keys), b=watcher)
             self.assertEqual(self.said(MOVE + kills)[:4], ["172.18.0.2"] * 4)
 
+    def test_a_move_in_a_full_subnet_counts_as_no_effect(self):
+        small = {"ipam": {"config": [{"subnet": "10.0.0.0/30"}]}}
+        self.project(a=staying(), b=staying(), top={"networks": {"default": small}})
+        self.said(MOVE + fault("KILL", 9))
+        self.assertIn("no effect: 1 of 1 x new address", self.text)
+
     def test_sweeps_move_services_unless_the_file_forbids_it(self):
         keeps = once(IP + """first=$(ip a)
             while sleep 0.5; do

@@ -48,9 +48,10 @@ void ProjectNetwork::connect(MachineOptions& options) const {
 
 // As in Docker, it is the first that is free, which another service may have had. It is never the
 // one from the boot, so that a second restart does not make up for the first.
-void ProjectNetwork::move(uint32_t number) {
+bool ProjectNetwork::move(uint32_t number) {
   const ClusterSetup& setup = programs_.setup;
   CHECK(setup.can_move(number));
+  const os::Addresses::Attachments old = addresses_.table[number];
   for (auto& [position, address] : addresses_.table[number]) {
     const os::Subnet& subnet = addresses_.subnets[position];
     uint32_t ip = subnet.first_ip;
@@ -65,6 +66,7 @@ void ProjectNetwork::move(uint32_t number) {
   }
   for (Program* program : programs_.all)
     program->machine().set_addresses(number, addresses_.table[number]);
+  return addresses_.table[number] != old;
 }
 
 }  // namespace tally::sim

@@ -17,8 +17,9 @@ class ProjectNetwork {
 
   // Sets the names and addresses that the machine `options.number` sees.
   void connect(MachineOptions& options) const;
-  // Gives another address to a service that is down. REQUIRES: ClusterSetup::can_move()
-  void move(uint32_t number);
+  // Gives other addresses to a service that is down. Returns false if all its subnets are full.
+  // REQUIRES: ClusterSetup::can_move()
+  bool move(uint32_t number);
 
  private:
   bool is_running(uint32_t number) const;

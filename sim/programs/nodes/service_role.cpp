@@ -187,10 +187,15 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
 
 bool ServiceRole::is_job_done() {
   if (rules_.runs_once) return true;
-  // A server goes to the background soon. What ends later, but before its first check, may be a
-  // job.
-  const bool looks_like_server = age() < ms(5000) || (health_ && health_->has_checked_since({}));
-  if (rules_.must_get_healthy && !has_been_healthy() && looks_like_server) return false;
+  if (rules_.must_get_healthy && !has_been_healthy()) {
+    // A server goes to the background soon. Later, only a check could tell it from a job.
+    if (age() < ms(5000) || health_->has_checked_since({})) return false;
+    programs_.findings.doubt(
+        name() +
+        " exits with 0 before its first health check. Give it a shorter `interval` if it "
+        "is a server, or `healthcheck: {disable: true}` if it is a job");
+    return true;
+  }
   if (programs_.faults.has_begun()) return judge_end_after_fault();
   if (program_.launch().probe || !rules_.ports.empty() || program_.recorder().accepted_at())
     programs_.findings.remark(
@@ -245,9 +250,7 @@ void ServiceRole::end_fault(const Fault& fault) {
 }
 
 void ServiceRole::move() {
-  if (!programs_.setup.can_move(number())) return;
-  ++move_count_;
-  programs_.network.move(number());
+  if (programs_.setup.can_move(number()) && programs_.network.move(number())) ++move_count_;
 }
 
 // ---- Commands

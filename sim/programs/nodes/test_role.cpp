@@ -236,11 +236,13 @@ void TestRole::explain(Finding& finding) const {
                    finding.message,
                .scene = finding.scene};
   } else if (setup.tests_after_healing) {
-    finding.message += FailureText::sentence(
-        calm_ != nullptr && fails_without_faults(finding)
-            ? "It fails without faults too"
-            : fmt::format("This run began {} ms (recovers_within_ms) or more after the last fault",
-                          with_commas(setup.recovers_within / ms(1))));
+    if (calm_ != nullptr && fails_without_faults(finding)) {
+      finding.message += FailureText::sentence("It fails without faults too");
+    } else if (programs_.faults.has_begun()) {
+      finding.message += FailureText::sentence(
+          fmt::format("This run began {} ms (recovers_within_ms) or more after the last fault",
+                      with_commas(setup.recovers_within / ms(1))));
+    }
   } else if (calm_ != nullptr && !fails_without_faults(finding)) {
     const VirtualTime at = finding.scene ? finding.scene->at : programs_.now();
     std::string lasting;
