@@ -3,9 +3,10 @@
 // could stop a healthy majority for ever.
 //
 // - A leader whose entries do not arrive gives way by itself.
+// - So does a new leader whose old entries the full disks of a quorum do not take.
 // - A leader that never gets its followers' requests cannot know that, so they vote it out.
 //
-// Neither rule applies to overload or to slow disks everywhere, which no other leader could help.
+// No rule applies to overload or to slow disks everywhere, which no other leader could help.
 #include <algorithm>
 #include <vector>
 
@@ -35,11 +36,12 @@ constexpr uint64_t kUnansweredTests = 3;
 // Steps down because of a fault of this node, or of its links.
 void Raft::give_way(NoteKind why) {
   note(why, kNoNode, term().value());
-  const bool has_won_again = now_ < stands_back_until_;
+  // Full followers let others go first too.
+  const bool would_win_again = now_ < stands_back_until_ || is_blocked_by_full_disks();
   stalled_at_ = commit_index_;
   stand_back();
   become_follower(term(), kNoNode);
-  if (has_won_again) election_deadline_ += kSecondChanceTimeouts * config_.election_timeout_min;
+  if (would_win_again) election_deadline_ += kSecondChanceTimeouts * config_.election_timeout_min;
 }
 
 // A former leader has the longest log, so it would otherwise be the likeliest to win again.
@@ -77,11 +79,25 @@ bool Raft::gains_ground(const Progress& progress) const {
           now_ - progress.match_advanced_at < kStalledTimeouts * round_timeout());
 }
 
+// Returns true if a quorum of full followers lack entries that come before this leader's no-op.
+// They take no such entry, so this leader can answer no read. But they can elect one of themselves.
+bool Raft::is_blocked_by_full_disks() const {
+  std::vector<NodeId> lacking;
+  for (const Progress& progress : leadership_->followers) {
+    if (progress.full && !is_silent(progress) && progress.repair == 0 &&
+        progress.next_index < leadership_->term_start_index) {
+      lacking.push_back(progress.id);
+    }
+  }
+  return members().has_quorum(lacking);
+}
+
 // Returns true if this leader has long committed nothing, and the others might do better. They
 // would not if they need a follower that is full, damaged, or busy with entries that it has got.
 bool Raft::holds_up_others() const {
   const Duration waited = now_ - leadership_->commit_awaited_since;
   if (waited < kStalledTimeouts * leadership_->answers.limit()) return false;
+  if (is_blocked_by_full_disks()) return true;
   const LogIndex awaited = std::max(commit_index_ + 1, leadership_->term_start_index);
   bool waits_for_disks = durable_index_ < awaited;
   std::vector<NodeId> maybe_fit;

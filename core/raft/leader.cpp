@@ -706,8 +706,11 @@ void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
     // append, and waits for the answer.
     if (!progress.probe_outstanding || heartbeat_due) {
       // While we are waiting for the follower's answer, send only empty heartbeats. There is no
-      // point in resending entries to a node that may be down.
-      send_append(progress, progress.next_index - 1, !progress.probe_outstanding);
+      // point in resending entries to a node that may be down. A full follower gets only these
+      // heartbeats, but it has room for a no-op, which reads wait for.
+      const bool lacks_noop = progress.full && progress.next_index <= log_.last_index() &&
+                              log_.at(progress.next_index).type == EntryType::kNoop;
+      send_append(progress, progress.next_index - 1, !progress.probe_outstanding || lacks_noop);
       progress.probe_outstanding = true;
     }
     return;

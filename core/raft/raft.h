@@ -582,6 +582,7 @@ class Raft {
   bool is_still_stalled() const { return stalled_at_ == commit_index_; }
   bool is_starved(const Progress& progress) const;
   bool gains_ground(const Progress& progress) const;
+  bool is_blocked_by_full_disks() const;
   bool holds_up_others() const;
   void stand_back();
   void leave_time_for_rivals();
