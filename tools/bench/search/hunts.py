@@ -20,6 +20,9 @@ ENOUGH_FINDS = 8
 PR_SET_CHILD_SUBREAPER = 36
 WAIT_FOR_ALL = 0x40000000  # __WALL
 HALVES = ("tuning", "held-out")
+# Bugs of one server resemble each other, so they stay together. These are every second server in
+# the alphabet, if Valkey goes with Redis and Nomad with Consul, and a toy.
+HELD_OUT = ("dqlite", "kvrocks", "nats", "postgresql", "redis", "valkey", "quorum")
 
 
 def hash_of(text: str) -> int:
@@ -31,7 +34,7 @@ class Failure:
     seed: int
     fingerprint: str
     message: str
-    faults: list[str]  # the kinds and the actions in its plan
+    faults: list[str]  # the kinds and the actions that happened, if a bug asks for them
     strategies: list[str]
 
 
@@ -42,12 +45,19 @@ class Bug:
     needs: tuple[str, ...] = ()  # one of these must be among Failure.faults
 
     @property
+    def is_mutant(self) -> bool:
+        return self.name.startswith("mutant/")
+
+    @property
     def half(self) -> str:
-        return HALVES[hash_of(self.name) % 2]
+        return HALVES[self.name.removeprefix("mutant/").split("/")[0] in HELD_OUT]
+
+    def resembles(self, failure: Failure) -> bool:
+        return re.search(self.pattern, f"{failure.fingerprint}: {failure.message}") is not None
 
     def explains(self, failure: Failure) -> bool:
-        return (re.search(self.pattern, f"{failure.fingerprint}: {failure.message}") is not None
-                and (not self.needs or not set(self.needs).isdisjoint(failure.faults)))
+        return self.resembles(failure) and (not self.needs
+                                            or not set(self.needs).isdisjoint(failure.faults))
 
 
 @dataclasses.dataclass(frozen=True)
@@ -56,6 +66,9 @@ class Hunt:
     cluster: pathlib.Path
     bugs: tuple[Bug, ...]  # a correct server has none
     seconds: float
+    # The same cluster with a version in which some of the bugs are fixed. What looks like them
+    # there has another cause.
+    fixed: "Hunt | None" = None
 
     def cause_of(self, failure: Failure) -> Bug | None:
         """A seed counts for one bug only, the first that fits."""
@@ -75,10 +88,17 @@ class Outcome:
     error: str = ""  # why there was no sweep
 
 
-def failure_of(line: dict[str, Any], capsule: str) -> Failure:
-    faults = sorted(set(re.findall(r'(?:kind: |action: ")([\w-]+)', capsule)))
-    return Failure(line["seed"], line["violation"]["fingerprint"], line["violation"]["message"],
-                   faults, line["strategies"])
+def with_faults(failure: Failure, hunt: Hunt, command: list[str]) -> Failure:
+    """Replays the seed, because many faults of a plan wait for something that never happens."""
+    if not any(bug.needs and bug.resembles(failure) for bug in hunt.bugs):
+        return failure
+    program, _, *options = command
+    said = subprocess.run([program, "run", str(failure.seed), "--cluster", hunt.cluster, "--json",
+                           *options], capture_output=True, text=True, check=False).stdout
+    work = json.loads(said.splitlines()[-1])["work"]
+    kinds = [kind.upper() for kind, counts in work["faults"].items() if counts["fired"]]
+    actions = [name for name, counts in work["actions"].items() if any(counts.values())]
+    return dataclasses.replace(failure, faults=kinds + actions)
 
 
 def adopt_orphans() -> None:
@@ -109,7 +129,7 @@ def sweep(hunt: Hunt, command: list[str], round_number: int) -> Outcome:
             timer = threading.Timer(hunt.seconds, process.send_signal, [signal.SIGINT])
             timer.start()
             try:
-                has_summary = follow(hunt, process, pathlib.Path(out), outcome)
+                has_summary = follow(hunt, process, outcome)
             finally:
                 timer.cancel()
         # During the run without faults, the interrupt ends the sweep without a summary.
@@ -117,24 +137,22 @@ def sweep(hunt: Hunt, command: list[str], round_number: int) -> Outcome:
             errors.seek(0)
             outcome.error = errors.read().strip() or f"exit code {process.returncode}"
     outcome.cpu_seconds += cpu_seconds_of_descendants()
+    outcome.failures = [with_faults(failure, hunt, command) for failure in outcome.failures]
     return outcome
 
 
-def follow(hunt: Hunt, process: subprocess.Popen[str], out: pathlib.Path, outcome: Outcome) -> bool:
+def follow(hunt: Hunt, process: subprocess.Popen[str], outcome: Outcome) -> bool:
     """Returns whether the sweep has ended with a summary."""
     line: dict[str, Any] = {}
-    previous = None
     for line in map(json.loads, process.stdout or ()):
-        # A capsule is written after the line of its seed, and so is complete only at the next line.
-        if previous:
-            capsule = (out / f"seed-{previous['seed']}.capsule").read_text(encoding="utf-8")
-            outcome.failures.append(failure_of(previous, capsule))
-        previous = line if line.get("violation") else None
+        if violation := line.get("violation"):
+            outcome.failures.append(Failure(line["seed"], violation["fingerprint"],
+                                            violation["message"], [], line["strategies"]))
         if "swept" in line:
             outcome.seed_count = line["seeds"]
             outcome.unjudged_count = line["vacuous"] + line["undecided"] + line["unsupported"]
             outcome.reached = [one["message"] for one in line["properties"]]
-        elif hunt.bugs and all(len(hunt.finds(bug, outcome.failures)) + 1 >= ENOUGH_FINDS
+        elif hunt.bugs and all(len(hunt.finds(bug, outcome.failures)) >= ENOUGH_FINDS
                                for bug in hunt.bugs):
             process.send_signal(signal.SIGINT)
     return "swept" in line

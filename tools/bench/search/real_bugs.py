@@ -1,5 +1,6 @@
 """The bugs of real servers that the benchmark looks for."""
 
+import dataclasses
 import pathlib
 import re
 import shutil
@@ -53,19 +54,42 @@ GALLERY = {
                           Bug("zookeeper/empty-log", "Unable to load database"),
                           Bug("zookeeper/stale-read", WRONG)],
 }
+UNSTABLE = ("  run: \"(etcd|nats-server|dqlite-demo) ",
+            r'  root: "../../../build/unstable" data: "/data"\n\g<0>')
+# For some cluster files, a substitution that gives a newer version, and the bugs that it lacks.
+FIXED = {
+    "dqlite/cluster": (UNSTABLE, ["dqlite/failed-write"]),
+    "etcd/single": (("etcd-3.4.16", "etcd"), ["etcd/early-answer"]),
+    "etcd/watch": (UNSTABLE, ["etcd/lost-delete", "etcd/lower-revision"]),
+    "nats/conditions": (UNSTABLE, ["nats/stale-condition"]),
+    "redis/rewrite": (("redis-server-6.2.5", "redis-server"), ["redis/lost-rename"]),
+    "redis/takeover": (("redis-server-7.0.4", "redis-server"), ["redis/takeover"]),
+}
 # No package has braft. The other two need no fault, and so no search.
 LEFT_OUT = ("braft/failed-sync", "braft/lost-snapshot", "braft/two-leaders",
             "redis/cancelled-migration", "seaweedfs/cluster")
+
+
+def with_fixed_version(hunt: Hunt) -> Hunt:
+    if hunt.name not in FIXED:
+        return hunt
+    (old, new), names = FIXED[hunt.name]
+    cluster = hunt.cluster.with_suffix(".fixed.txtpb")
+    cluster.write_text(re.sub(old, new, hunt.cluster.read_text()))
+    bugs = tuple(bug for bug in hunt.bugs if bug.name in names)
+    return dataclasses.replace(hunt, fixed=Hunt(f"{hunt.name}.fixed", cluster, bugs, hunt.seconds))
 
 
 def real_hunts(folder: pathlib.Path) -> list[Hunt]:
     """Copies the examples into `folder`, without the `known` lines that would hide their bugs."""
     examples = folder / "examples/servers"
     shutil.copytree(TOP / "examples/servers", examples)
+    for file in (TOP / "tools/bench/search/servers").glob("takeover*"):
+        shutil.copy(file, examples / "redis")
     (folder / "build").symlink_to(TOP / "build")  # for their `root`
+    files = {**GALLERY, "redis/takeover": [Bug("redis/takeover", "ASSERTION FAILED|is not true")]}
     hunts = [Hunt(name, examples / f"{name}.txtpb", tuple(bugs), SECONDS)
-             for name, bugs in GALLERY.items()]
+             for name, bugs in files.items()]
     for hunt in hunts:
         hunt.cluster.write_text(re.sub(r"(?m)^known:.*\n", "", hunt.cluster.read_text()))
-    return [*hunts, Hunt("redis/takeover", TOP / "tools/bench/search/servers/takeover.txtpb",
-                         (Bug("redis/takeover", "ASSERTION FAILED|is not true"),), SECONDS)]
+    return [with_fixed_version(hunt) for hunt in hunts]

@@ -148,10 +148,12 @@ def main() -> int:
                          "its name; names look like etcd/stale-read and mutant/store/compact/...")
     if any(hunt.name not in done for hunt in hunts):
         print(f"--round {options.round} repeats these seeds\n", flush=True)
-        sweep_all(hunts, options, done)
-    outcomes = {hunt: done[hunt.name] for hunt in hunts}
-    print(*report(outcomes, bugs, never_caught()), sep="\n", flush=True)
-    problems = [text for pair in outcomes.items() for text in problems_of(*pair)]
+    sweep_all(hunts, options, done)
+    fixed = [dataclasses.replace(hunt.fixed, seconds=hunt.seconds) for hunt in hunts if hunt.fixed
+             and any(hunt.finds(bug, done[hunt.name].failures) for bug in hunt.fixed.bugs)]
+    sweep_all(fixed, options, done)
+    print(*report(hunts, done, bugs, never_caught()), sep="\n", flush=True)
+    problems = [text for hunt in hunts + fixed for text in problems_of(hunt, done[hunt.name])]
     for text in problems:
         print(f"dev bench search: {text}", file=sys.stderr)
     return 1 if problems else 0
