@@ -201,7 +201,7 @@ constexpr FaultTraits kTraits[] = {
      .group = kPrograms,
      .scope = kHost,
      .targets_max = 1,
-     .fields = "action",
+     .fields = "action alone",
      .is_instant = true},
     {.kind = UPGRADE, .group = kPrograms, .scope = kHost, .fields = "period_ms"},
     {.kind = CUT_FILE,

@@ -150,6 +150,9 @@ void draw_workload(const ParamDrawer& drawer, int64_t election_ms, Params::Workl
   workload.set_again_percent(0);
   workload.set_value_bytes_max(0);
   workload.set_slow_request_us(0);
+  workload.set_requests_per_key(0);
+  workload.set_bulk_writes(0);
+  workload.set_read_replicas(false);
   workload.set_map(false);
   workload.set_records(false);
   workload.set_rare_branch_percent(0);  // see foreign_subject()

@@ -31,6 +31,17 @@ void Pick::store_in(Fault& fault) const {
   fault.mutable_trigger()->mutable_when()->mutable_step()->set_pick(static_cast<int64_t>(number));
 }
 
+void deal_turn(uint64_t turn, Fault& fault) {
+  fault.mutable_trigger()->mutable_when()->mutable_step()->set_pick(
+      -1 - static_cast<int64_t>(turn % kTurnCount));
+}
+
+std::optional<uint64_t> dealt_turn_of(const Fault& fault) {
+  const int64_t number = fault.trigger().when().step().pick();
+  if (number >= 0) return std::nullopt;
+  return static_cast<uint64_t>(-1 - number) % kTurnCount;
+}
+
 void aim_at_rare_step(uint64_t seed, int64_t deadline_ms, Fault& fault) {
   const ParamDrawer drawer = step_drawer(seed, fault.id());
   Trigger& trigger = *fault.mutable_trigger();

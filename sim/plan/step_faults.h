@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "sim/plan/draw_plan.h"
@@ -30,6 +31,14 @@ struct Pick {
   bool skips_starts;
   uint64_t rest;
 };
+
+// The hash of its name gives each crash point one of these turns. A fault with a turn waits for the
+// next such point that has had no other fault of that turn. So runs with all turns cover all points
+// without knowing of each other.
+inline constexpr uint64_t kTurnCount = 16;
+// REQUIRES: the fault waits for a step.
+void deal_turn(uint64_t turn, Fault& fault);
+std::optional<uint64_t> dealt_turn_of(const Fault& fault);
 
 // From its at_ms until `deadline_ms`, the fault now waits for a step, and hits the node that takes
 // it.

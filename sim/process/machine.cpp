@@ -232,6 +232,8 @@ void Machine::set_harsh_disk(bool is_harsh) { kernel_->volume.set_harsh(is_harsh
 void Machine::lose_all_next(bool keeps_names) { kernel_->volume.lose_all_next(keeps_names); }
 uint64_t Machine::last_change() const { return kernel_->volume.last_change(); }
 uint64_t Machine::last_saved_change() const { return kernel_->volume.last_saved_change(); }
+bool Machine::hides_changes() const { return kernel_->volume.has_had_mapping(); }
+
 bool Machine::has_unsaved_data(uint64_t last_change) const {
   return kernel_->volume.has_unsaved_data(last_change);
 }

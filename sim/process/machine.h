@@ -101,6 +101,8 @@ class Machine {
   // has saved under a durable name.
   uint64_t last_change() const;
   uint64_t last_saved_change() const;
+  // Returns true if /data may change through a mapping, which last_change() shows only later.
+  bool hides_changes() const;
   // Returns true if a power loss could still take data that is this old.
   bool has_unsaved_data(uint64_t last_change) const;
   // Changes the disk and the cache. Returns a sentence for the story, or "" if no file fits.

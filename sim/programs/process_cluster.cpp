@@ -37,7 +37,7 @@ ProcessCluster::ProcessCluster(const ClusterSetup& setup, const RunEnv& run)
   clients_ = !setup.templates.empty() ? make_template_clients(programs_, run.clients, nodes_)
              : setup.has_free_clients ? make_free_clients(programs_, run.clients, history_)
                                       : make_driven_clients(programs_, run.clients, run.workload,
-                                                            history_, early_answers_);
+                                                            history_, nodes_, early_answers_);
 }
 
 void ProcessCluster::after_step(Host& host) {
@@ -116,6 +116,7 @@ bool ProcessCluster::begin_fault(const Fault& fault, Host& host) {
     return true;
   }
   if (fault.kind() == NEW_DISK && !may_damage(host)) return false;
+  if (fault.alone() && std::ranges::any_of(nodes_.servers, &ServerRole::has_action)) return false;
   return static_cast<ProcessHost&>(host).begin_fault(fault);
 }
 

@@ -8,6 +8,7 @@
 
 #include "sim/programs/clients/client_alarm.h"
 #include "sim/programs/clients/program_clients.h"
+#include "sim/programs/clients/replica_turns.h"
 #include "sim/programs/machines/errand.h"
 #include "sim/programs/machines/program.h"
 #include "sim/programs/nodes/nodes.h"
@@ -52,11 +53,12 @@ class ProcessCluster final : public Cluster {
     kSetUp,         // until `setup` has succeeded
     kJoin,          // until all probes have passed
     kSettle,        // in a boot, if nothing shows readiness: for starts_within_ms
-    kClients,       // in a boot: the clients' programs start
+    kClients,       // in a boot: the clients' programs start, and write the bulk load
     kFirstCommand,  // of a test template
     kTest,          // clients work and faults happen, for Params.duration_ms or until a test ends
     kActions,       // the nodes are healed; until the last action has ended
     kRejoin,        // until all probes have passed again
+    kTurn,          // of ReplicaTurns, if there is one; kRejoin follows it again
     kLastWork,      // until the clients and a test are done
   };
 
@@ -77,6 +79,8 @@ class ProcessCluster final : public Cluster {
   void take_own_seed();
   void set_noise(const Params& params);
   void begin_clients();
+  void begin_bulk_load();
+  void begin_turn();
   void heal();
   void run_setup();
   void release_services();
@@ -103,6 +107,8 @@ class ProcessCluster final : public Cluster {
   Nodes nodes_{programs_};
   EarlyAnswers early_answers_{programs_.setup, nodes_.all};
   std::unique_ptr<ProgramClients> clients_;
+  ReplicaTurns turns_{programs_, history_};
+  bool has_turn_ = false;
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};
   VirtualTime deadline_{};             // of the phase

@@ -6,6 +6,7 @@
 
 #include "core/check.h"
 #include "sim/plan/planner.h"
+#include "sim/programs/clients/bulk_load.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"
@@ -17,7 +18,8 @@ constexpr Duration kHarnessBootMax = std::chrono::minutes(10);
 
 void ProcessCluster::start() {
   if (has_stages(run_.spec.params)) set_noise(run_.spec.subject.planner->calm());
-  if (programs_.setup.has_first_start() || has_stages(run_.spec.params)) {
+  if (programs_.setup.has_first_start() || has_stages(run_.spec.params) ||
+      run_.spec.params.workload().bulk_writes() > 0) {
     enter(Phase::kPrepare);
     after_event();
     return power_on();
@@ -44,7 +46,8 @@ void ProcessCluster::after_event() {
   while (is_complete()) {
     is_over_ = phase_ == Phase::kLastWork;
     if (is_over_) return;
-    enter(static_cast<Phase>(static_cast<int>(phase_) + 1));
+    enter(std::exchange(has_turn_, false) ? Phase::kRejoin
+                                          : static_cast<Phase>(static_cast<int>(phase_) + 1));
   }
 }
 
@@ -60,8 +63,9 @@ void ProcessCluster::release_services() {
 
 bool ProcessCluster::is_complete() const {
   switch (phase_) {
-    case Phase::kFirstStart:
-    case Phase::kClients: return programs_.now() >= deadline_;
+    case Phase::kFirstStart: return programs_.now() >= deadline_;
+    case Phase::kClients: return programs_.now() >= deadline_ && clients_->has_booted();
+    case Phase::kTurn: return !clients_->is_sending_extra();
     case Phase::kSetUp: return !setup_ || setup_->has_succeeded() || has_setup_said_complete_;
     case Phase::kSettle: return programs_.now() >= settled_at();
     case Phase::kFirstCommand: return clients_->is_prepared();
@@ -134,6 +138,7 @@ void ProcessCluster::enter(Phase phase) {
       setup_alarm_.set(run_.hosts.queue, run_.clients.client_count() - 1, now);
       break;
     case Phase::kRejoin:
+      if (run_.faults.bring_back()) healed_at_ = now;
       for (const auto& node : nodes_.all)
         deadline_ = std::max(deadline_, now + setup.recovers_within + node->extra_recovery_time());
       [[fallthrough]];
@@ -147,7 +152,7 @@ void ProcessCluster::enter(Phase phase) {
       break;
     case Phase::kClients:
       deadline_ = now;
-      if (!has_stages(run_.spec.params)) break;
+      if (!has_stages(run_.spec.params) && run_.spec.params.workload().bulk_writes() == 0) break;
       if (!programs_.sdk.is_setup_complete &&
           now - last_entered_at >= setup.starts_within + setup.recovers_within) {
         findings_.remark(setup.has_project()
@@ -157,6 +162,7 @@ void ProcessCluster::enter(Phase phase) {
                                "starts_within_ms");
       }
       deadline_ += setup.election_timeout / 10;
+      begin_bulk_load();
       clients_->boot();
       break;
     case Phase::kFirstCommand:
@@ -173,6 +179,7 @@ void ProcessCluster::enter(Phase phase) {
       run_.faults.schedule();
       return begin_clients();
     case Phase::kActions: heal(); break;
+    case Phase::kTurn: return begin_turn();
     case Phase::kLastWork:
       for (const auto& node : nodes_.all) node->on_cluster_recovered();
       return clients_->probe();  // they watch the time themselves
@@ -224,6 +231,7 @@ void ProcessCluster::begin_stage(uint64_t stage) {
   const VirtualTime begin = entered_at_;
   const Duration end = ms(stage_ms(params)) * static_cast<int64_t>(stage + 1);
   if (stage == 0) take_own_seed();
+  if (stage == 1) run_.faults.bring_back();  // so that it catches up among the faults
   run_.faults.schedule_stage(begin, stage);
   run_.clients.release_until(begin + end);
   if (stage == 0) begin_clients();
@@ -281,11 +289,44 @@ void ProcessCluster::run_setup() {
                    VirtualTime(next.time_since_epoch()));
 }
 
+void ProcessCluster::begin_bulk_load() {
+  const ClusterSetup& setup = programs_.setup;
+  const int64_t count = run_.spec.params.workload().bulk_writes();
+  if (count == 0) return;
+  run_.narrator.write_main_line(programs_.now(), {Who::kPhase},
+                                fmt::format("a bulk load of {} writes begins", count));
+  // Of two nodes, both may be needed for a write, unless they only agree eventually.
+  const bool can_spare = setup.data_nodes.size() > 2 || setup.model->traits().reads_at_own_node;
+  if (count <= kFarBehind || !setup.has_replicas() || !can_spare || !setup.absence() ||
+      !has_stages(run_.spec.params))
+    return;
+  // The first node is often the primary.
+  const size_t last = setup.data_nodes.size() - 1;
+  const uint32_t absent =
+      setup.data_nodes[nodes_.all[setup.data_nodes[last]]->leads() ? last - 1 : last];
+  run_.faults.take_away(*setup.absence(), {absent}, "so that it misses the bulk load");
+}
+
+void ProcessCluster::begin_turn() {
+  if (!run_.spec.params.workload().read_replicas()) return;
+  const Host* leader_host = leader();
+  std::optional<ReplicaTurns::Turn> turn =
+      turns_.next(leader_host == nullptr ? std::nullopt : std::optional(leader_host->number()));
+  if (!turn) return;
+  has_turn_ = true;
+  if (!turn->absent.empty()) {
+    run_.faults.take_away(*programs_.setup.absence(), turn->absent,
+                          "so that other nodes must serve the reads");
+  }
+  clients_->send_extra(std::move(turn->reads));
+}
+
 // A cluster file does not say which nodes could do without the others, so all are healed.
 void ProcessCluster::heal() {
   const Host* leader_host = leader();
   run_.result.leader_at_safety_end = leader_host == nullptr ? kNoNode : leader_host->id();
   healed_at_ = programs_.now();
+  run_.faults.bring_back();
   end_faults();
   clients_->on_healed();
   const ClusterSetup& setup = programs_.setup;
@@ -304,7 +345,8 @@ void ProcessCluster::heal() {
 }
 
 void ProcessCluster::on_deadline() {
-  if (programs_.now() < deadline_ || phase_ == Phase::kLastWork || is_complete()) return;
+  const bool has_own_end = phase_ == Phase::kClients || phase_ >= Phase::kTurn;
+  if (programs_.now() < deadline_ || has_own_end || is_complete()) return;
   if (phase_ == Phase::kTest) return enter(Phase::kActions);
   if (phase_ == Phase::kActions) return enter(Phase::kRejoin);
   // The time is that of the services, and their health checks may notice later.

@@ -98,7 +98,7 @@ void ClientSchedule::schedule_next(const Lane& lane) {
     pause += burst - (queue_.now() + pause).time_since_epoch() % burst;
   }
   if (const Duration beat = us(workload.think_us_max() / 2);
-      beat > Duration(0) && workload_.needs_overlaps()) {
+      beat > Duration(0) && (workload_.needs_overlaps() || workload.requests_per_key() > 0)) {
     const Duration lag = pause / 128;
     pause += beat - (queue_.now() + pause).time_since_epoch() % beat + lag;
   }

@@ -532,6 +532,58 @@ bool FaultRunner::take_down(const Fault& fault, Host& host) {
   return true;
 }
 
+void FaultRunner::take_away(FaultKind kind, const std::vector<uint32_t>& numbers,
+                            std::string_view why) {
+  CHECK(absent_.empty() && (kind == KILL || kind == PAUSE || kind == PARTITION));
+  if (numbers.empty()) return;
+  absent_ = numbers;
+  absence_.Clear();
+  absence_.set_kind(kind);
+  for (const uint32_t number : numbers) absence_.add_target()->set_node(number + 1);
+  const auto words = [&](const NodeNames& names) {
+    return fmt::format("{} {}, {}",
+                       kind == KILL    ? "kill"
+                       : kind == PAUSE ? "pause"
+                                       : "cut off",
+                       targets_text(absence_.target(), names), why);
+  };
+  if (Chronicle* chronicle = env_.narrator.chronicle())
+    chronicle->record_line(env_.queue.now(), {Who::kFault}, words(env_.cluster.node_names()));
+  env_.narrator.write_line({.at = env_.queue.now(),
+                            .who = {Who::kFault},
+                            .words = words({}),
+                            .targets = numbers,
+                            .named_words = words(env_.cluster.node_names())});
+  has_begun_ = true;
+  note_first_firing(kind, env_.queue.now());
+  if (kind == PARTITION) return cut_off_absent(+1);
+  for (const uint32_t number : numbers) apply_to_host(absence_, *env_.hosts[number]);
+}
+
+bool FaultRunner::bring_back() {
+  if (absent_.empty()) return false;
+  if (absence_.kind() == PARTITION) cut_off_absent(-1);
+  if (absence_.kind() != KILL) {
+    env_.narrator.write_line(
+        {env_.queue.now(), {Who::kFault}, "bring back " + targets_text(absence_.target(), {})});
+  }
+  for (const uint32_t number : std::exchange(absent_, {})) {
+    if (absence_.kind() != PARTITION) release_host(absence_, *env_.hosts[number]);
+  }
+  return true;
+}
+
+void FaultRunner::cut_off_absent(int change) {
+  for (const uint32_t number : absent_) {
+    env_.network.cut_clients(number, change);
+    for (uint32_t other = 0; other < env_.hosts.size(); ++other) {
+      if (other == number) continue;
+      env_.network.cut(number, other, change);
+      env_.network.cut(other, number, change);
+    }
+  }
+}
+
 void FaultRunner::trace_undone_names(const Host& host) {
   if (!env_.narrator.is_enabled()) return;
   const std::string undone = host.disk().undone_names_text();
@@ -635,6 +687,7 @@ void FaultRunner::set_disk_faults(Host& host) {
 
 void FaultRunner::start_node(Host& host) {
   if (host.state() != Host::State::kDown) return;
+  if (absence_.kind() == KILL && contains(absent_, host.number())) return;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     if (keeps_host_down(position, host.number())) return;
   }

@@ -79,6 +79,12 @@ class FaultRunner {
   // paused stay in that state until the caller starts or resumes them.
   void stop();
 
+  // Kills, pauses or cuts off hosts apart from the plan, until bring_back(). That counts as a fault
+  // of this kind. `why` ends its line in the trace. REQUIRES: no host is away.
+  void take_away(FaultKind kind, const std::vector<uint32_t>& numbers, std::string_view why);
+  // Returns false if no host was away.
+  bool bring_back();
+
   // Starts a node on the host, if the host is down and no active fault prevents the start.
   void start_node(Host& host);
   void on_start_event(Host& host);
@@ -193,6 +199,7 @@ class FaultRunner {
   std::vector<std::pair<Who, std::string>> steps_of(size_t position) const;
 
   // ---- fault_runner.cpp: lets faults act on hosts and links
+  void cut_off_absent(int change);
   void choose_links(size_t position);
   void mark_link_affected(FaultState& state, uint32_t from, uint32_t to);
   void apply_to_links(size_t position, int change);
@@ -227,6 +234,8 @@ class FaultRunner {
   std::vector<size_t> due_faults_;
   std::vector<size_t> step_waiters_;  // the positions of the faults that wait for a step
   StepCounts steps_;
+  std::vector<uint32_t> absent_;  // see take_away()
+  Fault absence_;
   std::map<uint32_t, VirtualTime> restarts_at_;  // by host, after its last exit
   VirtualTime start_ends_at_{};                  // of the node that has started last
   VirtualTime step_origin_{};                    // of the faults that were scheduled last

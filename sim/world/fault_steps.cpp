@@ -22,8 +22,10 @@ bool FaultRunner::on_step(const Host& host, const NodeStep& step) {
     if (fault.one_connection() && fault.trigger().when().step().has_pick() &&
         std::exchange(has_asked_reset, true))
       continue;
-    if (waits_for(position, host, step, passage) && --fault_states_[position].notes_left == 0)
-      met.push_back(position);
+    if (!waits_for(position, host, step, passage) || --fault_states_[position].notes_left > 0)
+      continue;
+    steps_.on_picked(fault, passage);
+    met.push_back(position);
   }
   bool must_wait = false;
   for (const size_t position : met) {

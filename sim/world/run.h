@@ -123,6 +123,9 @@ struct TestRun {
 
 // The verdict on a run, and what was recorded about it. sim/cli/runner/packing.cpp lists the fields
 // that a run in a child process sends back.
+// With the name of a node, this counts the runs in which it has served a final read from its data.
+inline constexpr std::string_view kDataRead = "data_read_at_";
+
 struct RunResult {
   // How the run ended:
   // - kOk: the run has passed.
@@ -179,7 +182,7 @@ struct RunResult {
   AnswerCounts answers;
   // Only for Tally's nodes (see longest_time_without_service()).
   Duration longest_without_service{0};
-  // See RaftCluster::reached().
+  // See RaftCluster::reached(), and kDataRead.
   std::map<std::string, uint64_t> reached;
   // What the user should know although it changes no verdict, and how often it has happened.
   std::map<std::string, uint64_t> remarks;

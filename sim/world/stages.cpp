@@ -48,11 +48,13 @@ int64_t first_difference_ms(const std::vector<Item>& a, const std::vector<Item>&
 
 void take_test_params(const Params& from, Params& to) {
   const int64_t client_count = to.workload().clients();
+  const int64_t bulk_writes = to.workload().bulk_writes();
   to.set_duration_ms(from.duration_ms());
   to.set_event_count_max(from.event_count_max());
   *to.mutable_faults() = from.faults();
   *to.mutable_workload() = from.workload();
   to.mutable_workload()->set_clients(client_count);
+  to.mutable_workload()->set_bulk_writes(bulk_writes);
   *to.mutable_network() = from.network();
   to.mutable_tcp()->set_split_percent(from.tcp().split_percent());
   *to.mutable_disk() = from.disk();

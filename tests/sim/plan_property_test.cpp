@@ -68,12 +68,12 @@ TEST(RandomPlan, TheGeneratorCoversTheFaultAndParameterFields) {
       // - `level`, `server`, `group` and `silence` are for whole servers, and these plans are for
       // nodes.
       // - `permanent` could leave a disk too full for any progress.
-      // - `action`, `first_start`, `boot_seed`, `by_us`, `call`, `loses`, `one_connection` and
-      // `reads` are for cluster files.
+      // - `action`, `alone`, `first_start`, `boot_seed`, `by_us`, `call`, `loses`, `one_connection`
+      // and `reads` are for cluster files.
       // - `service_ms` is for the random load of Tally's own clients.
       if (name == "tally.sim.Params.boot_seed" || name == "tally.sim.Params.service_ms") continue;
       if (name == "tally.sim.Fault.loses" || name == "tally.sim.Fault.reads" ||
-          name == "tally.sim.Fault.one_connection")
+          name == "tally.sim.Fault.one_connection" || name == "tally.sim.Fault.alone")
         continue;
       if (name == "tally.sim.Fault.by_us" || name == "tally.sim.Fault.call") continue;
       if (name == "tally.sim.Fault.action" || name == "tally.sim.Trigger.first_start") continue;

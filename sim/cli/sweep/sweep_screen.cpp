@@ -129,8 +129,18 @@ void add_unseen(const sim::SweepRecord& record, Counts& gaps) {
     std::erase(untested.never_seen, "fault_" + kind);  // it has begun, without an effect
   std::vector<std::string> faults;
   std::vector<std::string> events;
-  for (const std::string& name : untested.never_seen)
-    (names_fault_kind(name) ? faults : events).push_back(sim::seen_words(name));
+  std::vector<std::string> unread;
+  for (const std::string& name : untested.never_seen) {
+    if (name.starts_with(sim::kDataRead)) {
+      unread.push_back(name.substr(sim::kDataRead.size()));
+    } else {
+      (names_fault_kind(name) ? faults : events).push_back(sim::seen_words(name));
+    }
+  }
+  if (!unread.empty()) {
+    gaps.items.push_back(
+        fmt::format("no final read is known to come from the data of {}", fmt::join(unread, ", ")));
+  }
   std::vector<std::string> cut_short;
   for (const auto& [name, one] : untested.cut_short)
     cut_short.push_back(fmt::format("{} ({} of {})", sim::seen_words(name), one.bad, one.total()));

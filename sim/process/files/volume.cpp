@@ -178,6 +178,7 @@ void Volume::record_names(std::vector<NameChange> changes, std::string text, Ino
 
 void Volume::watch_mapping(const InodePtr& file) {
   if (!holds(*file) || file->stored.recorded) return;
+  has_had_mapping_ = true;
   SparseBytes& recorded = file->stored.recorded.emplace();
   for_each_page(*file->data, [&](uint64_t at, std::string_view page) { recorded.write(at, page); });
 }

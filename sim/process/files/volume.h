@@ -59,6 +59,7 @@ class Volume final : private DiskContent {
   void record_names(std::vector<NameChange> changes, std::string text, InodePtr replacement);
   // The file can now change without any call.
   void watch_mapping(const InodePtr& file);
+  bool has_had_mapping() const { return has_had_mapping_; }
   // A null `inode` stands for all files.
   SyncResult begin_sync(const InodePtr& inode, SyncScope scope);
   // Forgets what only the cache has, because its sync has failed.
@@ -130,6 +131,7 @@ class Volume final : private DiskContent {
   SimDisk* const disk_;
   bool is_harsh_;
   bool is_preparing_ = false;
+  bool has_had_mapping_ = false;
   bool has_failed_sync_ = false;    // of any file, ever
   uint64_t ordinal_ = 0;            // of the last change
   uint64_t committed_ordinal_ = 0;  // the journal is durable up to here

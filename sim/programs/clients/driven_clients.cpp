@@ -7,13 +7,16 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/plan/param_drawer.h"
+#include "sim/programs/clients/bulk_load.h"
 #include "sim/programs/clients/check_program.h"
 #include "sim/programs/clients/client_alarm.h"
 #include "sim/programs/clients/driver.h"
 #include "sim/programs/clients/duties.h"
+#include "sim/programs/clients/key_window.h"
 #include "sim/programs/clients/padding.h"
 #include "sim/programs/clients/program_clients.h"
 #include "sim/programs/models/final_requests.h"
+#include "sim/programs/nodes/nodes.h"
 
 namespace tally::sim {
 namespace {
@@ -24,12 +27,16 @@ constexpr uint64_t kUnknownsWithoutRest = 20;
 class DrivenClients final : public ProgramClients {
  public:
   DrivenClients(Programs& programs, ClientSchedule& clients, const Workload& workload,
-                CallHistory& history, EarlyAnswers& early_answers)
+                CallHistory& history, const Nodes& nodes, EarlyAnswers& early_answers)
       : programs_(programs),
         clients_(clients),
         workload_(workload),
         history_(history),
+        nodes_(nodes),
         early_answers_(early_answers) {
+    clients.set_details([this](const OperationId& id, bool is_drawn, ClientOperation& operation) {
+      if (is_drawn) keys_.move(id, programs_.env.params.workload().requests_per_key(), operation);
+    });
     const ClusterSetup& setup = programs.setup;
     const auto make = [&](uint32_t client, std::optional<size_t> reader) {
       return setup.clients.empty() ? make_redis_driver(programs, client, reader)
@@ -53,7 +60,11 @@ class DrivenClients final : public ProgramClients {
       all_[client].driver->boot();
       all_[client].alarm.set(programs_.env.queue, client, programs_.now());
     }
+    if (programs_.env.params.workload().bulk_writes() == 0) return;
+    bulk_load_.emplace(programs_);
+    for (uint32_t client = 0; client < prober(); ++client) choose_bulk_write(all_[client], false);
   }
+  bool has_booted() const override { return !bulk_load_ || bulk_load_->is_done(); }
   void start() override { clients_.start(); }
   bool is_done() const override { return is_done_; }
 
@@ -67,6 +78,12 @@ class DrivenClients final : public ProgramClients {
     all_[client].requests.push_back({all_[client].lanes[lane].id, operation});
     wake(client);
   }
+
+  void send_extra(std::unique_ptr<FinalRequests> requests) override {
+    extra_requests_ = std::move(requests);
+    choose_extra_request(std::nullopt);
+  }
+  bool is_sending_extra() const override { return extra_requests_ != nullptr; }
 
   void probe() override {
     const ClusterSetup& setup = programs_.setup;
@@ -103,6 +120,7 @@ class DrivenClients final : public ProgramClients {
     if (story != nullptr && result.history.empty()) add_calls_to(*story, history_);
     if (setup.check || result.history.empty()) result.jepsen_history = text.json;
     count_requests(result);
+    count_read_nodes(result);
     if (findings_.is_decided()) return;
     report_checked(check(), findings_);
     // A check program may rely on the final requests.
@@ -112,10 +130,13 @@ class DrivenClients final : public ProgramClients {
   }
 
  private:
+  enum class Purpose : uint8_t { kTest, kBulkLoad, kExtra, kFinal };
   struct Request {
     OperationId id;
     ClientOperation operation;
-    bool is_final = false;
+    Purpose purpose = Purpose::kTest;
+    bool is_recorded = true;     // in the history
+    size_t value_bytes_max = 0;  // of one that is not
   };
   struct Driven {
     Driven(uint32_t number, std::unique_ptr<Driver> made)
@@ -127,6 +148,7 @@ class DrivenClients final : public ProgramClients {
     std::deque<Request> requests;
     std::optional<VirtualTime> sent_at;  // of the first request, while it is open
     size_t call = 0;                     // its position in the history
+    std::vector<uint64_t> send_counts;   // of the nodes at that time
     EarlyAnswers::Marks marks;
     Duration added_latency{0};
     size_t padding_bytes = 0;
@@ -176,20 +198,28 @@ class DrivenClients final : public ProgramClients {
   }
 
   void send_next(Driven& one) {
-    const auto& [id, operation, is_final] = one.requests.front();
+    const Request& request = one.requests.front();
+    const ClientOperation& operation = request.operation;
     one.sent_at = programs_.now();
     ClientCall call = model_->call_for(operation);
-    call.id = id;
-    call.follows_healing = is_final;
+    call.id = request.id;
+    call.follows_healing = request.purpose == Purpose::kFinal;
+    call.is_extra = request.purpose == Purpose::kBulkLoad || request.purpose == Purpose::kExtra;
+    if (!request.is_recorded)
+      return one.driver->send(Padding().with(call, request.value_bytes_max));
     model_->on_send(number_of(one), one.driver->end_count(), call);
     const Params::Workload& params = programs_.env.params.workload();
-    const ClientCall padded = padding_.with(
-        call, model_->has_values(call) ? static_cast<size_t>(params.value_bytes_max()) : 0);
+    const bool is_padded = model_->has_values(call) && request.purpose != Purpose::kBulkLoad;
+    const ClientCall padded =
+        padding_.with(call, is_padded ? static_cast<size_t>(params.value_bytes_max()) : 0);
     // The request itself decides, so that it stays slow while others are shrunk away.
-    const bool is_slow =
-        !is_final && ParamDrawer(one.client).chance(call.request, kSlowRequestPercent);
+    const bool is_slow = request.purpose == Purpose::kTest &&
+                         ParamDrawer(one.client).chance(call.request, kSlowRequestPercent);
     set_added_latency(one, us(is_slow ? params.slow_request_us() : 0));
     one.marks = early_answers_.marks();
+    one.send_counts.clear();
+    for (const auto& node : nodes_.all)
+      one.send_counts.push_back(node->program().recorder().send_count());
     programs_.say(programs_.node_count() + one.client, "asks: " + text_of(operation, call.request));
     one.padding_bytes = padded.request.size() - call.request.size();
     for (const std::string& argument : call.arguments) {
@@ -220,6 +250,9 @@ class DrivenClients final : public ProgramClients {
   void end_request(Driven& one, const Driver::Answer& answer) {
     const uint32_t client = one.client;
     const Request request = one.requests.front();
+    one.sent_at.reset();
+    one.requests.pop_front();
+    if (!request.is_recorded) return choose_bulk_write(one, answer.status != Call::Status::kOk);
     ClientCall& call = history_[one.call];
     std::string outcome = excerpt(answer.text);
     if (answer.status != Call::Status::kOk) {
@@ -238,6 +271,11 @@ class DrivenClients final : public ProgramClients {
     if (!call.result) call.error = answer.text;
     call.is_turned_away = answer.is_turned_away;
     call.node = one.driver->node();
+    if (call.node) {
+      const ProcessHost& node = *nodes_.all[*call.node];
+      call.is_from_own_data =
+          node.leads() || node.program().recorder().send_count() == one.send_counts[*call.node];
+    }
     call.return_time = programs_.now().time_since_epoch().count();
     model_->on_end(number_of(one), one.call, call);
     const bool names_node = model_->traits().reads_at_own_node && call.node;
@@ -248,13 +286,13 @@ class DrivenClients final : public ProgramClients {
         programs_.node_count() + client,
         text + (one.padding_bytes == 0 ? ""
                                        : fmt::format(" (padded by {} bytes)", one.padding_bytes)));
+    if (request.purpose == Purpose::kBulkLoad) return choose_bulk_write(one, !call.is_answered());
+    if (request.purpose == Purpose::kExtra) return choose_extra_request(one.call);
     if (model_->has_written(call)) early_answers_.on_acknowledged(one.marks);
-    one.sent_at.reset();
-    one.requests.pop_front();
     // Clients back off, because no checker could order thousands of unknown writes.
     if (call.status == Call::Status::kUnknown && ++unknown_count_ > kUnknownsWithoutRest)
       one.rests_until = programs_.now() + programs_.setup.election_timeout / 10;
-    if (!request.is_final)
+    if (request.purpose == Purpose::kTest)
       return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
                                      call.outcome());
     last_attempt_ = text;
@@ -263,16 +301,42 @@ class DrivenClients final : public ProgramClients {
     choose_final_request(one.call);
   }
 
+  void queue(Driven& one, Request request, Duration pause) {
+    one.requests.push_back(std::move(request));
+    one.rests_until = programs_.now() + pause;
+    one.alarm.set(programs_.env.queue, one.client, due_at(one));
+  }
+
+  void queue_late(const FinalRequests::Next& next, Purpose purpose) {
+    Driven& one = all_[next.client.value_or(prober()) + (next.reader ? *next.reader + 1 : 0)];
+    queue(one, {{one.client * kLanesPerClient + 1, ++final_count_}, next.operation, purpose},
+          next.pause);
+  }
+
+  // It uses the last lane of its client, so that the test's sequence numbers begin with 1.
+  void choose_bulk_write(Driven& one, bool has_failed) {
+    const std::optional<BulkLoad::Write> write = bulk_load_->next(one.client, has_failed);
+    if (!write) return;
+    queue(one,
+          {{(one.client + 1) * kLanesPerClient, ++final_count_},
+           write->operation,
+           Purpose::kBulkLoad,
+           write->is_recorded,
+           write->value_bytes_max},
+          write->pause);
+  }
+
+  void choose_extra_request(std::optional<size_t> last) {
+    if (const auto next = extra_requests_->next(last)) return queue_late(*next, Purpose::kExtra);
+    extra_requests_.reset();
+  }
+
   void choose_final_request(std::optional<size_t> last) {
     const std::optional<FinalRequests::Next> next = final_requests_->next(last);
     is_done_ = !next;
     // Only one answer counts, so that final reads alone leave a run vacuous.
     if (!next) return clients_.count_answers(1);
-    Driven& one = all_[next->client.value_or(prober()) + (next->reader ? *next->reader + 1 : 0)];
-    one.requests.push_back(
-        {{one.client * kLanesPerClient + 1, ++final_count_}, next->operation, /*is_final=*/true});
-    one.rests_until = programs_.now() + next->pause;
-    one.alarm.set(programs_.env.queue, one.client, due_at(one));
+    queue_late(*next, Purpose::kFinal);
     if (last && !next->restarts_time) return;
     recovered_by_ = programs_.now() + programs_.setup.recovers_within;
     programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
@@ -295,12 +359,26 @@ class DrivenClients final : public ProgramClients {
                                    call.return_time, call.key,
                                    !call.is_read && call.status == Call::Status::kUnknown});
       }
+      if (call.is_extra) continue;
       if (is_among_faults(call)) model_->count_checks(call, result.work.checks);
       if (call.client == prober()) continue;
       Attempts& attempts = result.work.requests[model_->kind_of(call.request)];
       ++(call.is_answered()                     ? attempts.good
          : call.status == Call::Status::kFailed ? attempts.bad
                                                 : attempts.unfinished);
+    }
+  }
+
+  void count_read_nodes(RunResult& result) const {
+    const ClusterSetup& setup = programs_.setup;
+    if (!setup.has_replicas()) return;
+    for (const uint32_t node : setup.data_nodes) {
+      const auto reads_it = [&](const ClientCall& call) {
+        return call.client == prober() && call.is_read && call.is_answered() && call.node == node &&
+               (call.is_from_own_data || model_->traits().reads_at_own_node);
+      };
+      result.reached[std::string(kDataRead) + to_string(programs_.who(node))] =
+          std::ranges::any_of(history_, reads_it) ? 1 : 0;
     }
   }
 
@@ -337,6 +415,7 @@ class DrivenClients final : public ProgramClients {
   ClientSchedule& clients_;
   const Workload& workload_;
   CallHistory& history_;  // in the order in which they were sent
+  const Nodes& nodes_;
   EarlyAnswers& early_answers_;
   Findings& findings_ = programs_.findings;
   const std::unique_ptr<Model> model_ = make_model(programs_.setup.model->options());
@@ -344,6 +423,9 @@ class DrivenClients final : public ProgramClients {
   // From prober() on, they share the last client's machine, and make the final requests:
   // first the one that may ask any node, and then the readers.
   std::deque<Driven> all_;
+  KeyWindow keys_;
+  std::optional<BulkLoad> bulk_load_;
+  std::unique_ptr<FinalRequests> extra_requests_;
   std::optional<Healed> healed_;
   std::unique_ptr<FinalRequests> final_requests_;
   std::string sent_letters_;
@@ -359,8 +441,10 @@ class DrivenClients final : public ProgramClients {
 
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
                                                     const Workload& workload, CallHistory& history,
+                                                    const Nodes& nodes,
                                                     EarlyAnswers& early_answers) {
-  return std::make_unique<DrivenClients>(programs, clients, workload, history, early_answers);
+  return std::make_unique<DrivenClients>(programs, clients, workload, history, nodes,
+                                         early_answers);
 }
 
 }  // namespace tally::sim

@@ -32,7 +32,7 @@ bool do_followers_serve(const Programs& programs, const CallHistory& history) {
   std::map<uint32_t, VirtualTime> answered_at;
   std::optional<uint32_t> last;
   for (const ClientCall& call : history) {
-    if (!call.is_answered() || !call.node) continue;
+    if (!call.is_answered() || !call.node || call.is_extra) continue;
     const VirtualTime at = programs.findings.end_of(call);
     const auto earlier = answered_at.find(*call.node);
     const bool is_back =
@@ -55,6 +55,7 @@ std::vector<Duty> duties_of_kinds(const Programs& programs, const CallHistory& h
   std::set<std::string> done;
   std::set<std::string> failed_early;
   for (const ClientCall& call : history) {
+    if (call.is_extra) continue;
     const std::string kind = programs.setup.model->kind_of(call.request);
     if (call.is_answered()) {
       if (!open.contains(kind) && is_calm(programs, call)) failed_early.erase(kind);
@@ -88,7 +89,7 @@ std::optional<Duty> duty_of_node(const Programs& programs, const CallHistory& hi
   std::set<std::string> replied_to;
   bool has_failed_early = false;
   for (const ClientCall& call : history) {
-    if (call.node != number) continue;
+    if (call.node != number || call.is_extra) continue;
     const bool has_reply = call.is_answered() || call.is_turned_away;
     if (call.is_answered() && is_of_last_client(programs, call)) return std::nullopt;
     if (replied_to.empty() && is_calm(programs, call)) has_failed_early = false;
@@ -216,7 +217,7 @@ bool must_serve(const Programs& programs, const CallHistory& history, uint32_t n
   if (programs.setup.clients.empty() || may_be_out(programs, node)) return false;
   bool has_answered = false;
   for (const ClientCall& call : history) {
-    if (call.node != node) continue;
+    if (call.node != node || call.is_extra) continue;
     if (call.is_turned_away && is_calm(programs, call)) return false;
     has_answered |= call.is_answered();
   }

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "sim/programs/machines/program.h"
+#include "sim/programs/models/final_requests.h"
 #include "sim/programs/nodes/early_answers.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/run.h"
@@ -19,6 +20,7 @@ class ProgramClients {
 
   // The boot is nearly over. Programs that only wait for requests can start.
   virtual void boot() {}
+  virtual bool has_booted() const { return true; }
   // The run has its own seed. The test waits until is_prepared().
   virtual void prepare() {}
   virtual bool is_prepared() const { return true; }
@@ -31,6 +33,9 @@ class ProgramClients {
   virtual void wake(uint32_t client) = 0;
   // The faults are over.
   virtual void on_healed() {}
+  // Sends these requests like the final ones, but they may fail. Only driven clients can.
+  virtual void send_extra(std::unique_ptr<FinalRequests> /*requests*/) {}
+  virtual bool is_sending_extra() const { return false; }
   // The nodes are healed. The clients do their last work, and report it if that takes too long.
   virtual void probe() = 0;
   virtual bool is_done() const = 0;
@@ -42,6 +47,7 @@ class ProgramClients {
 // more client makes the FinalRequests.
 std::unique_ptr<ProgramClients> make_driven_clients(Programs& programs, ClientSchedule& clients,
                                                     const Workload& workload, CallHistory& history,
+                                                    const Nodes& nodes,
                                                     EarlyAnswers& early_answers);
 // Each client runs once, and does what it likes. Its input ends with the faults, and it must then
 // exit with 0. If there is a model, the output of all clients together is a history.

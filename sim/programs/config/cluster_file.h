@@ -133,6 +133,10 @@ struct ClusterSetup {
   bool has_judge() const { return !model->traits().oracles.empty(); }
   // Returns true if a driver can be told which of data_nodes to ask.
   bool can_choose_node() const { return clients.empty() || !readers.empty(); }
+  // Returns true if several nodes have data that the final reads should come from.
+  bool has_replicas() const;
+  // How a node is taken away apart from the plan, if the file survives any way.
+  std::optional<FaultKind> absence() const;
   uint32_t node_of_client(size_t client) const { return data_nodes[client % data_nodes.size()]; }
 };
 

@@ -91,6 +91,20 @@ Duration ClusterSetup::calm_start(const Params& params) const {
   return shows_readiness() ? election_timeout / 2 : starts_within;
 }
 
+bool ClusterSetup::has_replicas() const {
+  // Nothing says which services of a project have data. The reads of queues and mutexes change it.
+  return data_nodes.size() > 1 && !has_project() && !test && !has_free_clients && has_judge() &&
+         (model->traits().has_isolation || model->only_reads({{.function = model->row().reader}}));
+}
+
+std::optional<FaultKind> ClusterSetup::absence() const {
+  // Clients notice a kill at once.
+  for (const FaultKind kind : {KILL, PARTITION, PAUSE}) {
+    if (faults.contains(kind)) return kind;
+  }
+  return std::nullopt;
+}
+
 bool ClusterSetup::replaces_members() const {
   return std::ranges::any_of(nodes, [](const Launch& node) { return node.member.has_value(); });
 }

@@ -35,6 +35,8 @@ class Recorder final : public MachineObserver {
   }
   // How often it has sent bytes to other nodes.
   uint64_t send_count() const { return send_count_; }
+  // It grows with each send, also to a client.
+  uint64_t output() const { return send_count_ + counts_.answer_bytes(); }
   // When it has last answered a client.
   std::optional<VirtualTime> answered_at() const { return answered_at_; }
   // When it has last accepted a connection from another machine.

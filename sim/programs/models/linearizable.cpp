@@ -33,6 +33,9 @@ class LinearizableModel final : public Model {
   Requests requests() const override {
     return options().requests.empty() ? usual_requests() : requests_from({});
   }
+  BulkRequests bulk_requests() const override {
+    return is(queue_model()) ? BulkRequests{"enqueue {key} {unique}"} : Model::bulk_requests();
+  }
   std::string request_error(const std::string& line) const override {
     return usual_requests().error(line);
   }

@@ -121,10 +121,9 @@ class ListAppendModel final : public Model {
   }
 
   Requests requests() const override {
-    return requests_from(
-        transaction_templates(),
-        {.needs_overlaps = true, .repeats_keys = true, .moves_keys = !options().key_count});
+    return requests_from(transaction_templates(), {.needs_overlaps = true, .repeats_keys = true});
   }
+  BulkRequests bulk_requests() const override { return {"txn append {key} {unique}"}; }
 
   std::string request_error(const std::string& line) const override {
     if (!list_steps_in(line).empty()) return {};

@@ -61,6 +61,15 @@ Requests Model::requests_from(std::vector<RequestTemplate> usual, TemplateStyle 
   return template_requests(std::move(usual), error_in, style);
 }
 
+bool Model::takes_new_keys() const {
+  return !traits_.oracles.empty() && options_.clients != ModelOptions::Clients::kFree &&
+         options_.requests.empty() && !options_.key_count;
+}
+
+BulkRequests Model::bulk_requests() const {
+  return {operations().contains(first_word_of(row().plain_command)) ? row().plain_command : ""};
+}
+
 std::string Model::request_error(const std::string& line) const {
   const Call call = decode_call(line).value_or(Call());
   const std::string command = first_word_of(row().plain_command);

@@ -82,6 +82,14 @@ struct JepsenForm {
   bool has_missed = false;  // it has found nothing to do, which Jepsen calls a failure
 };
 
+// The requests of a bulk load, as templates.
+struct BulkRequests {
+  std::string write = {};    // empty if the model has none
+  std::string opening = {};  // each client sends this first
+  // If the judge must know all writes, they use so many keys. With 0, each has its own.
+  int64_t key_count = 0;
+};
+
 inline constexpr const char* kAcknowledgedWrites = "acknowledged writes";  // a row of Work::checks
 
 using RedisCommand = std::vector<std::string>;
@@ -108,6 +116,10 @@ class Model {
   // ---- Requests
 
   virtual Requests requests() const;
+  // Returns true if requests may have any key. A file's own may need keys that its `setup` makes.
+  bool takes_new_keys() const;
+  // REQUIRES: takes_new_keys()
+  virtual BulkRequests bulk_requests() const;
   // Says why a line is no request, or returns "".
   virtual std::string request_error(const std::string& line) const;
   // The same for one of the file's own templates, with its placeholders filled in.

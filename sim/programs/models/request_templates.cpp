@@ -17,7 +17,6 @@ namespace {
 // A shrunken scenario lists its numbers, and those of the last requests must not repeat them.
 constexpr uint64_t kFirstLateUnique = 1'000'000'000;
 constexpr uint64_t kSmallMax = 5;
-constexpr uint64_t kRequestsPerKey = 256;
 
 class TemplateWorkload final : public Workload {
  public:
@@ -45,8 +44,7 @@ class TemplateWorkload final : public Workload {
     const uint64_t ordinal =
         (id.sequence - 1) * static_cast<uint64_t>(params_.clients()) * lane_count + lane;
     choose(draw(seed_, static_cast<uint64_t>(Stream::kWorkload), id.lane, id.sequence),
-           wanted_for(id), 1 + ordinal * uniques_per_request_, operation,
-           style_.moves_keys ? ordinal / kRequestsPerKey : 0);
+           wanted_for(id), 1 + ordinal * uniques_per_request_, operation);
   }
   void draw_query(uint64_t random, ClientOperation& operation) const override {
     choose(random, Wanted::kRead, 2 * kFirstLateUnique + (random >> 16), operation);
@@ -104,8 +102,7 @@ class TemplateWorkload final : public Workload {
     return *chosen;
   }
 
-  void choose(uint64_t random, Wanted wanted, uint64_t unique, ClientOperation& operation,
-              uint64_t first_key = 0) const {
+  void choose(uint64_t random, Wanted wanted, uint64_t unique, ClientOperation& operation) const {
     const RequestTemplate& chosen = choose_template(random, wanted);
     std::vector<int64_t>
         unused_keys;  // the keys of one request differ, as long as there are enough
@@ -115,7 +112,7 @@ class TemplateWorkload final : public Workload {
       if (name == "small") return std::to_string(1 + scale(random, kSmallMax));
       if (unused_keys.empty()) {
         unused_keys.resize(static_cast<size_t>(params_.names()));
-        std::iota(unused_keys.begin(), unused_keys.end(), static_cast<int64_t>(first_key));
+        std::iota(unused_keys.begin(), unused_keys.end(), 0);
       }
       const int64_t key = unused_keys[scale(random, unused_keys.size())];
       if (!style_.repeats_keys) std::erase(unused_keys, key);

@@ -24,7 +24,6 @@ struct RequestTemplate {
 struct TemplateStyle {
   bool needs_overlaps = false;  // see Workload
   bool repeats_keys = false;    // within one request
-  bool moves_keys = false;      // new ones replace old ones, so that lists stay short
 };
 
 // Only their names count.

@@ -28,6 +28,12 @@ class WatchModel final : public Model {
     return requests_from(watch_templates(streams_, row(), operations()));
   }
 
+  // The watches are not polled, so they fall behind by the whole load.
+  BulkRequests bulk_requests() const override {
+    const bool has_logs = streams_ == Streams::kLogs;
+    return {row().plain_command, watch_request(has_logs ? "{key}" : "", "next"), has_logs ? 1 : 16};
+  }
+
   std::string request_error(const std::string& line) const override {
     if (watch_call_in(streams_, line)) return {};
     return fmt::format(
@@ -85,6 +91,8 @@ class WatchModel final : public Model {
   std::deque<ClientOperation> final_reads(const CallHistory& history) const override {
     std::set<std::string> keys;
     for (const ClientCall& call : history) {
+      // Watches read the log of a bulk load piece by piece. One request might take too long.
+      if (call.is_extra && streams_ == Streams::kLogs) continue;
       if (!only_reads(call) && call.function != "compact") keys.insert(call.key);
     }
     std::deque<ClientOperation> reads;

@@ -6,7 +6,8 @@
 
 namespace tally::sim {
 
-bool NodeSteps::on_program_step(VirtualTime now, const NodeStep& step) {
+bool NodeSteps::on_program_step(VirtualTime now, const NodeStep& step,
+                                std::optional<uint64_t> state) {
   constexpr size_t kLineBytesMax = 600;
   constexpr Duration kDyingTime = ms(100);
   std::string name(step.name.substr(0, kLineBytesMax));
@@ -20,7 +21,8 @@ bool NodeSteps::on_program_step(VirtualTime now, const NodeStep& step) {
   const bool waits = take_({.type = step.type,
                             .name = printable(name),
                             .socket = step.socket,
-                            .is_spared = now < spared_until_});
+                            .is_spared = now < spared_until_,
+                            .state = state});
   if (waits) waits_at_ = now;
   return waits;
 }

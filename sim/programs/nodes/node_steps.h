@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -16,8 +17,8 @@ class NodeSteps {
   // `take` is Host::take_step().
   explicit NodeSteps(std::function<bool(const NodeStep&)> take) : take_(std::move(take)) {}
 
-  // See MachineOptions::on_step.
-  bool on_program_step(VirtualTime now, const NodeStep& step);
+  // See MachineOptions::on_step and NodeStep::state.
+  bool on_program_step(VirtualTime now, const NodeStep& step, std::optional<uint64_t> state);
   void on_command(const std::string& name);
   // Returns true if the program must wait for a fault that begins at this time.
   bool waits_at(VirtualTime now) const { return now == waits_at_; }

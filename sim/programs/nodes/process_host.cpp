@@ -17,8 +17,11 @@ ProcessHost::ProcessHost(Programs& programs, NodeRecords& records, uint32_t numb
         return true;
       }) {
   program_.on_step([this](const NodeStep& step) {
-    return !programs_.setup.is_spared(this->number()) &&
-           steps_.on_program_step(programs_.now(), step);
+    if (programs_.setup.is_spared(this->number())) return false;
+    std::optional<uint64_t> state;
+    if (!program_.machine().hides_changes())
+      state = program_.machine().last_change() + program_.recorder().output();
+    return steps_.on_program_step(programs_.now(), step, state);
   });
   program_.on_hold([this](const Hold& hold, const HeldThread& held) {
     delays_.on_hold(hold, held, to_virtual_time(held.at));

@@ -3,7 +3,8 @@
 namespace tally::sim {
 
 bool Replacement::begin() {
-  if (!program_.launch().member || is_under_way()) return false;
+  if (!program_.launch().member || (is_under_way() && stage_ != Stage::kJoining)) return false;
+  if (stage_ == Stage::kJoining) programs_.findings.remark("a member is removed while it joins");
   stage_ = Stage::kLeaving;
   if (program_.machine().is_running()) start_command();
   return true;

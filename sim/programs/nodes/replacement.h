@@ -34,7 +34,7 @@ class Replacement {
   bool is_under_way() const { return stage_ != Stage::kNone; }
   const std::optional<Setback>& last_setback() const { return setback_; }
 
-  // Returns false if the node cannot be replaced, or already is being.
+  // Returns false if the node cannot be replaced, or already is being and does not join yet.
   bool begin();
   void on_lost_disk();
   // Call this whenever the machine starts. Returns true if it must get a new disk.

@@ -203,6 +203,7 @@ void ServerRole::lose_disk() {
 
 bool ServerRole::begin_replacement() {
   if (!replacement_.begin()) return false;
+  operator_.set_checking(false);
   first_start_after_damage_ = start_count() + 1;
   if (has_node()) run_soon();
   return true;

@@ -25,6 +25,7 @@ class ServerRole : public ProcessHost {
   bool begin_fault(const Fault& fault) override;
 
   const AttemptsByName& action_counts() const { return operator_.action_counts(); }
+  bool has_action() const { return operator_.has_action(); }
   // Stops the program, so that it starts again with the command in `upgrade`. Also calls check().
   // REQUIRES: can_upgrade()
   void upgrade();

@@ -324,6 +324,10 @@ class ProgramPlanner final : public Planner, public ChosenOracles {
   void obey_requests(Params::Workload& workload) const {
     if (const auto count = setup_->model->options().key_count) workload.set_names(*count);
     if (has_templates()) workload.set_operations_max(16);
+    // Each read returns a whole list, so these must stay short.
+    if (setup_->model->traits().has_isolation && setup_->model->takes_new_keys() &&
+        workload.requests_per_key() == 0)
+      workload.set_requests_per_key(256);
     if (has_own_requests() || has_templates() || setup_->model->traits().weighs_reads)
       workload.set_get_percent(0);
   }
@@ -367,6 +371,13 @@ void plan_for_programs(Subject& subject, const std::shared_ptr<const ClusterSetu
     declare(subject, {"workload.slow_request_us"});
     if (setup->model->row().has_values()) declare(subject, {"workload.value_bytes_max"});
   }
+  if (setup->model->takes_new_keys()) {
+    declare(subject, {"workload.requests_per_key"});
+    if (!setup->model->bulk_requests().write.empty()) declare(subject, {"workload.bulk_writes"});
+  }
+  // With eventual consistency, the final reads go to every node anyway.
+  if (setup->has_replicas() && !setup->model->traits().reads_at_own_node)
+    declare(subject, {"workload.read_replicas"});
   subject.notes = {NoteKind::recovered};
   if (std::ranges::any_of(setup->nodes,
                           [](const Launch& one) { return !one.leads_when.empty(); })) {

@@ -121,6 +121,7 @@ void calm_down_test(RunSpec& spec) {
   calm.mutable_workload()->set_pipeline(spec.params.workload().pipeline());
   calm.mutable_workload()->set_value_bytes_max(spec.params.workload().value_bytes_max());
   calm.mutable_workload()->set_slow_request_us(spec.params.workload().slow_request_us());
+  calm.mutable_workload()->set_read_replicas(spec.params.workload().read_replicas());
   if (spec.operations.empty()) *calm.mutable_workload() = spec.params.workload();
   *calm.mutable_network() = spec.params.network();
   *calm.mutable_tcp() = spec.params.tcp();
@@ -140,6 +141,9 @@ void calm_down_world(RunSpec& spec) {
   spec.params.mutable_disk()->set_written_back(is_written_back);
   *spec.params.mutable_clock() = calm.clock();
 }
+
+void remove_bulk_load(RunSpec& spec) { spec.params.mutable_workload()->set_bulk_writes(0); }
+void read_no_replicas(RunSpec& spec) { spec.params.mutable_workload()->set_read_replicas(false); }
 
 void remove_idle_clients(RunSpec& spec) {
   if (spec.operations.empty()) return;
@@ -249,7 +253,8 @@ class ProgramSteps {
     pin_risks(shrinker_);
     share_boot();
     try_each(
-        Changes{[](RunSpec& spec) { spec.params.mutable_workload()->set_value_bytes_max(0); },
+        Changes{remove_bulk_load, read_no_replicas,
+                [](RunSpec& spec) { spec.params.mutable_workload()->set_value_bytes_max(0); },
                 [](RunSpec& spec) { spec.params.mutable_workload()->set_slow_request_us(0); }});
   }
 
@@ -351,6 +356,7 @@ class ProgramSteps {
   void change_boot() {
     step_ = "parameters";
     const Change mild = [](RunSpec& spec) { spec.params.mutable_disk()->set_harsh(false); };
+    try_each(Changes{read_no_replicas, remove_bulk_load});
     if (best_.operations.size() <= 1 && named_operations(best_, best_result_).empty()) {
       try_first(Changes{remove_clients});
     }

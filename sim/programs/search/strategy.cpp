@@ -162,6 +162,21 @@ void PlanDraft::add_at_rare_steps(int64_t from_ms) {
   add_step_faults(draw.seed, weighted, style, faults);
 }
 
+void PlanDraft::add_dealt_crashes(int64_t from_ms, int64_t deadline_ms) {
+  // This is enough for servers with about 130 crash points.
+  constexpr int kCrashCountMax = 10;
+  std::vector<FaultKind> kinds = {KILL, KILL, KILL, KILL, CRASH, CRASH_ALL};
+  std::erase_if(kinds, [&](FaultKind kind) { return !draw.allows(kind); });
+  const uint64_t turn = rank_in_strategy(draw);
+  for (int i = 0; i < kCrashCountMax && !kinds.empty(); ++i) {
+    const ParamDrawer drawer(tally::draw(draw.seed, faults.size()));
+    Fault& fault = add_drawn(kinds[scale(drawer.bits("dealt"), kinds.size())], from_ms);
+    fault.set_duration_ms(std::min(fault.duration_ms(), 1 + draw.timeout_ms / 8));
+    aim_at_rare_step(draw.seed, deadline_ms, fault);
+    deal_turn(turn, fault);
+  }
+}
+
 void PlanDraft::ensure_effect() {
   // A late fault stops no protocol from being reached, and shows what the others have left behind.
   const bool is_late = params.faults().rare_paths() > 0 && begin_ms < end_ms;

@@ -63,6 +63,8 @@ class PlanDraft {
   void add_at_random_times(int64_t from_ms);
   // Adds the faults of faults.rare_paths, unless that has been done.
   void add_at_rare_steps(int64_t from_ms);
+  // Adds kills and power losses for the crash points whose turn it is.
+  void add_dealt_crashes(int64_t from_ms, int64_t deadline_ms);
   // Adds a fault if none is sure to take effect.
   void ensure_effect();
   // Without what does not fit into the run, whose length the user may have given.
@@ -96,13 +98,15 @@ struct StrategyRow {
 
 // Returns the seed's main strategy, and then its additions.
 std::vector<StrategyRow> choose_strategies(const SeedDraw& draw);
+// Returns how many seeds before this one have the same main strategy, since some round number.
+uint64_t rank_in_strategy(const SeedDraw& draw);
 
 extern const Strategy kFaultsAtSteps, kDiskErrors, kFirstStartFaults, kFailureInStages, kRaces,
     kStorm, kSilentFailOver, kHeavyLoad, kServerLease, kApplicationLease, kMemberReplacement,
     kLongTransactions;
 extern const Strategy kAfterEarlyAnswer, kAfterUnsyncedRestart, kAfterUnsyncedRename,
     kLastPowerLoss, kHarshDisk, kSocketResets, kLargeValues, kThreadDelays, kBusyServer, kBusyTest,
-    kSlowLoopback, kNewAddresses;
+    kSlowLoopback, kNewAddresses, kNewKeys, kBulkLoad, kEveryReplica;
 
 // The faults of faults.first_start, which the user can give to any seed.
 void add_first_start_faults(PlanDraft& plan);

@@ -59,26 +59,47 @@ constexpr StrategyRow kAdditions[] = {
     {"slow loopback", 40, &kSlowLoopback},
     // A proxy that fails by it hides all other bugs.
     {"new addresses", 40, &kNewAddresses},
+    // Lost writes and stale reads show best on keys that are used for long.
+    {"new keys", 25, &kNewKeys},
+    // It costs as much as the rest of a run, and its restarts free nodes that are stuck.
+    {"every replica", 15, &kEveryReplica},
 };
 
-StrategyRow main_strategy(const SeedDraw& draw) {
-  // Multiples of the golden ratio give even a short range of seeds nearly the right shares.
-  constexpr uint64_t kGoldenRatio = 0x9e37'79b9'7f4a'7c15;
+std::vector<StrategyRow> lots_for(const SeedDraw& draw) {
   std::vector<StrategyRow> lots;
   for (const StrategyRow& row : kMainStrategies) {
     if (row.strategy->fits(draw)) lots.insert(lots.end(), static_cast<size_t>(row.share), row);
   }
-  return lots[scale(draw.seed * kGoldenRatio, lots.size())];
+  return lots;
+}
+
+// Multiples of the golden ratio give even a short range of seeds nearly the right shares.
+const StrategyRow& lot_of(uint64_t seed, const std::vector<StrategyRow>& lots) {
+  constexpr uint64_t kGoldenRatio = 0x9e37'79b9'7f4a'7c15;
+  return lots[scale(seed * kGoldenRatio, lots.size())];
 }
 
 }  // namespace
 
 std::vector<StrategyRow> choose_strategies(const SeedDraw& draw) {
-  std::vector<StrategyRow> chosen = {main_strategy(draw)};
+  std::vector<StrategyRow> chosen = {lot_of(draw.seed, lots_for(draw))};
   for (const StrategyRow& row : kAdditions) {
     if (draw.chance(row.name, row.share) && row.strategy->fits(draw)) chosen.push_back(row);
   }
+  // The boot decides this one, and a first start with faults is nobody else's.
+  if (chosen[0].strategy != &kFirstStartFaults && kBulkLoad.fits(draw))
+    chosen.push_back({"bulk load", 100, &kBulkLoad});
   return chosen;
+}
+
+uint64_t rank_in_strategy(const SeedDraw& draw) {
+  constexpr uint64_t kCountedSeedsMax = 4096;
+  const std::vector<StrategyRow> lots = lots_for(draw);
+  uint64_t rank = 0;
+  for (uint64_t seed = draw.seed - draw.seed % kCountedSeedsMax; seed < draw.seed; ++seed) {
+    if (lot_of(seed, lots).strategy == lot_of(draw.seed, lots).strategy) ++rank;
+  }
+  return rank;
 }
 
 }  // namespace tally::sim

@@ -17,9 +17,11 @@ struct ClientCall : Call {
   OperationId id = {};
   std::string request = {};  // as it was sent
   bool is_read = false;
-  bool is_refused = false;            // by the state machine
-  bool is_turned_away = false;        // `node` has replied, but has not executed it
-  bool follows_healing = false;       // it was sent when all faults were over
+  bool is_refused = false;        // by the state machine
+  bool is_turned_away = false;    // `node` has replied, but has not executed it
+  bool follows_healing = false;   // it was sent when all faults were over
+  bool is_extra = false;          // of a bulk load, or of the reads at each replica
+  bool is_from_own_data = false;  // `node` has answered as the leader, or without asking another
   std::optional<uint32_t> node = {};  // the number of the host, if it is known
   std::string error = {};             // why there is no result
   std::optional<size_t> watch = {};   // for a poll: the call that has opened its watch

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -31,6 +32,8 @@ struct NodeStep {
   TcpSocket socket = {};
   // The node may be about to end by itself, and a random fault must not hide that.
   bool is_spared = false;
+  // It changes whenever the node writes or sends. Without it, each step is a crash point.
+  std::optional<uint64_t> state = {};
 };
 
 // Such as "rename wal-#.tmp wal-#". Paths begin at the node's data directory, which itself is "".

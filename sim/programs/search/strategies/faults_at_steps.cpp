@@ -1,4 +1,7 @@
 // A fault at a random time mostly finds a server idle. These wait for its rare steps instead.
+#include <algorithm>
+
+#include "sim/plan/step_faults.h"
 #include "sim/programs/search/strategy.h"
 
 namespace tally::sim {
@@ -20,12 +23,29 @@ void tune_steps(const SeedDraw& draw, Params& params) {
   draw.set_weights(weights, params);
   draw.set_window(draw.one_of("steps.window", {4, 5, 6, 8}), params);
   draw.hurry_sometimes(params);
-  params.mutable_faults()->set_rare_paths(draw.one_of("faults.rare_paths", {3, 6, 12, 20}));
+  params.mutable_faults()->set_rare_paths(draw.one_of("faults.rare_paths", {3, 6, 12}));
   params.mutable_faults()->set_aimed_percent(0);
+}
+
+void plan_steps(PlanDraft& plan) {
+  const SeedDraw& draw = plan.draw;
+  plan.add_at_random_times(plan.begin_ms);
+  const int64_t later_ms =
+      draw.between("steps.later", plan.begin_ms, (plan.begin_ms + plan.end_ms) / 2);
+  // In each second round, the frequent steps get their turn when there is more data.
+  const bool is_late = rank_in_strategy(draw) / kTurnCount % 2 == 1;
+  plan.add_dealt_crashes(is_late ? later_ms : plan.first_step_ms(), plan.end_ms);
+  // Without a restart, its crash points would miss their turn.
+  if (const auto kind = draw.first_allowed({KILL, STOP, CRASH})) {
+    Fault& restart =
+        plan.add_drawn(*kind, draw.between("steps.restart", later_ms,
+                                           plan.end_ms - 1 - (plan.end_ms - 1 - later_ms) / 2));
+    restart.set_duration_ms(std::min(restart.duration_ms(), 1 + draw.timeout_ms / 4));
+  }
 }
 
 }  // namespace
 
-const Strategy kFaultsAtSteps = {steps_fit, tune_steps};
+const Strategy kFaultsAtSteps = {steps_fit, tune_steps, plan_steps};
 
 }  // namespace tally::sim

@@ -22,14 +22,15 @@ void plan_replacement(PlanDraft& plan) {
       plan.begin_ms + plan.draw.between("head start", 0, (plan.end_ms - plan.begin_ms) / 2);
   plan.add_at_random_times(from_ms);
   // The new member begins with nothing, and has hardly ever met a fault in that state.
-  for (const FaultKind kind : {PARTITION, ACTION, KILL}) {
+  for (const FaultKind kind : {PARTITION, ACTION, KILL, NEW_DISK}) {
     const ParamDrawer drawer(draw(plan.draw.seed, static_cast<uint64_t>(kind)));
     if (!plan.draw.allows(kind) || !drawer.chance("joining", 40)) continue;
     Fault& fault = plan.add_drawn(kind, 0);
     fault.clear_trigger();
     fault.mutable_trigger()->mutable_when()->mutable_step()->set_name("run add_member");
-    fault.mutable_trigger()->set_after_ms(
-        drawer.between("after", 0, plan.draw.timeout_ms / drawer.one_of("span", {1, 10, 100})));
+    fault.mutable_trigger()->set_after_ms(drawer.between(
+        "after", 0,
+        plan.draw.timeout_ms / drawer.one_of("span", {1, 10, kind == NEW_DISK ? 3 : 100})));
     fault.clear_target();
     fault.add_target()->set_role(SUBJECT);
   }

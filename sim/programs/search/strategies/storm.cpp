@@ -39,6 +39,10 @@ void tune_storm(const SeedDraw& draw, Params& params) {
 void plan_storm(PlanDraft& plan) {
   constexpr int64_t kFaultCountMax = 200;
   plan.add_at_random_times(plan.begin_ms);
+  // Maintenance commands mostly exclude each other.
+  for (Fault& fault : plan.faults) {
+    if (fault.kind() == ACTION) fault.set_alone(true);
+  }
   const int64_t surplus = std::ssize(plan.faults) - kFaultCountMax;
   if (surplus <= 0) return;
   plan.faults.erase(plan.faults.begin(),

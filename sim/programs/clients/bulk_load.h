@@ -1,0 +1,53 @@
+// BulkLoad chooses the writes of Params.workload.bulk_writes, which all clients send before the
+// test as fast as they can. They depend on no seed.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "sim/programs/machines/programs.h"
+
+namespace tally::sim {
+
+// A replica misses a load with more writes. Many servers keep about so many for their followers.
+inline constexpr int64_t kFarBehind = 5000;
+
+class BulkLoad {
+ public:
+  struct Write {
+    ClientOperation operation;
+    Duration pause{0};  // before it
+    // Only some writes are in the history, and are read back after healing.
+    bool is_recorded = true;
+    size_t value_bytes_max = 0;
+  };
+
+  explicit BulkLoad(const Programs& programs);
+
+  // `has_failed` is about the client's last write. Returns nullopt when the client is done.
+  std::optional<Write> next(uint32_t client, bool has_failed);
+  bool is_done() const { return active_count_ == 0; }
+
+ private:
+  struct Writer {
+    bool has_begun = false;
+    bool is_writing = false;
+    int failure_count = 0;  // in a row
+  };
+
+  uint64_t call_count() const;
+  void end_writer(const char* reason);
+
+  const Programs& programs_;
+  const int64_t goal_ = programs_.env.params.workload().bulk_writes();
+  const BulkRequests requests_ = programs_.setup.model->bulk_requests();
+  const uint64_t first_call_count_ = call_count();
+  std::vector<Writer> writers_;
+  size_t active_count_;
+  int64_t sent_count_ = 0;
+  int64_t good_count_ = 0;  // that have not failed so far
+};
+
+}  // namespace tally::sim
