@@ -556,32 +556,23 @@ void FaultRunner::take_away(FaultKind kind, const std::vector<uint32_t>& numbers
                             .named_words = words(env_.cluster.node_names())});
   has_begun_ = true;
   note_first_firing(kind, env_.queue.now());
-  if (kind == PARTITION) return cut_off_absent(+1);
-  for (const uint32_t number : numbers) apply_to_host(absence_, *env_.hosts[number]);
+  for (const uint32_t number : numbers) {
+    if (kind == PARTITION) env_.network.isolate(number, +1);
+    if (kind != PARTITION) apply_to_host(absence_, *env_.hosts[number]);
+  }
 }
 
 bool FaultRunner::bring_back() {
   if (absent_.empty()) return false;
-  if (absence_.kind() == PARTITION) cut_off_absent(-1);
   if (absence_.kind() != KILL) {
     env_.narrator.write_line(
         {env_.queue.now(), {Who::kFault}, "bring back " + targets_text(absence_.target(), {})});
   }
   for (const uint32_t number : std::exchange(absent_, {})) {
+    if (absence_.kind() == PARTITION) env_.network.isolate(number, -1);
     if (absence_.kind() != PARTITION) release_host(absence_, *env_.hosts[number]);
   }
   return true;
-}
-
-void FaultRunner::cut_off_absent(int change) {
-  for (const uint32_t number : absent_) {
-    env_.network.cut_clients(number, change);
-    for (uint32_t other = 0; other < env_.hosts.size(); ++other) {
-      if (other == number) continue;
-      env_.network.cut(number, other, change);
-      env_.network.cut(other, number, change);
-    }
-  }
 }
 
 void FaultRunner::trace_undone_names(const Host& host) {

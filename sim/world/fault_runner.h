@@ -199,7 +199,6 @@ class FaultRunner {
   std::vector<std::pair<Who, std::string>> steps_of(size_t position) const;
 
   // ---- fault_runner.cpp: lets faults act on hosts and links
-  void cut_off_absent(int change);
   void choose_links(size_t position);
   void mark_link_affected(FaultState& state, uint32_t from, uint32_t to);
   void apply_to_links(size_t position, int change);

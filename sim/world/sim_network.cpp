@@ -443,6 +443,16 @@ void SimNetwork::cut_clients(uint32_t node, int change) {
   }
 }
 
+void SimNetwork::isolate(uint32_t node, int change) {
+  const bool is_healed = std::exchange(healed_, false);
+  for (uint32_t other = 0; other < endpoint_count_; ++other) {
+    if (other == node) continue;
+    cut(other, node, change);
+    cut(node, other, change);
+  }
+  healed_ = is_healed;
+}
+
 void SimNetwork::add_latency(uint32_t from, uint32_t to, Duration change) {
   if (!healed_) link(from, to).slow_by += change;
 }

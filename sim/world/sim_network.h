@@ -157,6 +157,8 @@ class SimNetwork {
   // Cuts all links between the node and the clients, in both directions, if `change` is 1. Undoes
   // one earlier cut if `change` is -1.
   void cut_clients(uint32_t node, int change);
+  // The same for all its links. Unlike the others, this also works after heal().
+  void isolate(uint32_t node, int change);
   // From now on, all messages take the same time, which is at most `latency_max`.
   void make_ordinary(Duration latency_max) {
     params_.set_latency_us_max(

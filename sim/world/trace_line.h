@@ -60,6 +60,7 @@ struct TraceLine {
     kDelay,          // about a single delay of a thread, which the plan names
     kDrawnDelay,     // one of the delays that a fault draws; most are harmless
     kDecidingRun,    // a test has been mere load so far, and begins again
+    kBulkLoad,       // its end
     kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
   };

@@ -151,10 +151,12 @@ def test_a_disk_without_inodes_is_full():
         expect(cluster.ctl("get", "hits").stdout == "5\n", "reads go on")
 
         # Each leader steps down once, when its own disk fills, and the disks need not fill at once.
+        # One that cannot commit its no-op gives way too, so the last must have answered a read.
         def is_refused_for_good():
             leader = status_of(cluster, cluster.wait_leader())
             full_count = sum(status_of(cluster, node)["disk_full"] for node in cluster.ids)
-            return is_refused() and (leader["disk_full"] or full_count == 2) and (
+            reads = cluster.ctl("get", "hits").stdout == "5\n"
+            return reads and is_refused() and (leader["disk_full"] or full_count == 2) and (
                 status_of(cluster, cluster.wait_leader())["term"] == leader["term"])
         wait_for(is_refused_for_good, "a quorum of the disks is full", limit=60)
         term = status_of(cluster, cluster.wait_leader())["term"]

@@ -84,7 +84,6 @@ class SearchBenchTest(ClusterTest):
         for name in names:
             self.assertRegex(said, rf"{name} [\d.]+ ([1-9]\d*) \d+ \d+ .*early answer \1\b")
             found = saved[name]["failures"][0]
-            self.assertTrue(set(found["faults"]) & set(real_bugs.POWER_LOSS), found)
             again = self.results("run", "--cluster", f"work/{name}/{name.split('/')[1]}.txtpb",
                                  "--seed", found["seed"], *aimed, codes=(1,))[-1]
             self.assertEqual(again["violation"]["fingerprint"], found["fingerprint"])
@@ -99,7 +98,40 @@ class SearchBenchTest(ClusterTest):
         self.assertIn("redis/always, 1 from seed 7: linearizability: lost", said)
         said = self.bench("--only", "redis/zeros", "--save", "saved")
         self.assertNotIn("unsynced", said)
-        self.assertIn("half 63 % of 1 - 63 % of 1", said)  # 1 - 1/e
+        self.assertIn("real bugs - 63 % of 1\nmutants - -", said)  # 1 - 1/e
+
+    def test_only_faults_that_have_happened_count(self):
+        self.write("node.sh", "echo is up; test -e once && exit 1; : >once; sync; sleep 100")
+        cluster = self.write("cluster.txtpb", 'nodes { count: 1 run: "sh {here}/node.sh" '
+                             'ready_when: "is up" } model: "none" survives: [KILL, CRASH]')
+        bugs = hunts.Bug("loss", needs=("CRASH",)), hunts.Bug("kill", needs=("KILL",))
+        hunt = hunts.Hunt("toy", cluster, bugs, 1)
+        failures = hunts.sweep(hunt, [str(BIN / "tallysim"), "sweep"], 1).failures
+        self.assertEqual({hunt.cause_of(one) for one in failures}, set(bugs))
+        for one in failures[:20]:
+            trace = self.sim("run", one.seed, "--cluster", cluster, "--trace", "text", codes=(1,))
+            losses = [line for line in trace.splitlines() if re.search(r"fault \d+: .*loses power", line)]
+            self.assertEqual("CRASH" in one.faults,
+                             any(not re.search("no effect|never triggered", line) for line in losses))
+
+    def test_what_a_fixed_version_shows_too_does_not_count(self):
+        lost = failure("linearizability: lost")
+        said = self.bench("--only", "redis/lost-rename", *self.saved({
+            "redis/rewrite": hunts.Outcome(50, 0, 60, 3 * [lost]),
+            "redis/rewrite.fixed": hunts.Outcome(40, 0, 60, [lost])}))
+        self.assertIn("lost-rename 2.0 3 50 60 plain 3, (fixed version: 1 of 40 seeds)", said)
+        for hunt in real_bugs.real_hunts(self.folder):
+            if hunt.fixed:
+                self.assertNotEqual(hunt.fixed.cluster.read_text(), hunt.cluster.read_text())
+                self.assertEqual(len(hunt.fixed.bugs), len(real_bugs.FIXED[hunt.name][1]))
+
+    def test_no_server_is_in_both_halves(self):
+        all_hunts = real_bugs.real_hunts(self.folder / "real")
+        all_hunts += sync_mutants.mutant_hunts(self.folder, LIBRARY)
+        halves = {(re.sub("^mutant/", "", hunt.name).split("/")[0], bug.half)
+                  for hunt in all_hunts for bug in hunt.bugs}
+        self.assertEqual(len(halves), len(dict(halves)))
+        self.assertEqual(set(dict(halves).values()), set(hunts.HALVES))
 
     def test_a_mutant_that_nothing_catches_is_not_scored(self):
         name = max(sync_mutants.never_caught(), key=len)

@@ -98,6 +98,16 @@ class StepsTest(ToyTest):
         self.sim("shrink", "--cluster", "cluster.txtpb", "--seed", found["seed"], "--out", "small")
         self.assertIn(f"step {{ {SECOND_RENAME} }}", (self.folder / "small").read_text())
 
+    def test_a_sweep_kills_at_each_crash_point_and_at_few_lines_of_a_banner(self):
+        words = [first + second for first in "ghijkl" for second in "mnopqrst"]
+        self.shell(f"""for word in {" ".join(words)}; do echo about $word; done
+                       for word in {" ".join(words)}; do : >$word; done; echo is up; sleep 100""",
+                   "survives: KILL")
+        steps = self.summary("1..75")["work"]["steps"]  # 16 with faults in the first start
+        missed = [name.split()[0] for name, row in steps.items() if not row["faults"]]
+        self.assertEqual(missed.count("create") + missed.count("empty"), 0)
+        self.assertGreaterEqual(missed.count("print"), len(words) - 1)
+
     def test_merge_unites_the_steps(self):
         self.program(top='survives: KILL known: "no state"')
         parts = [self.summary("1..12", "--shard", f"{i}/2", "--out", "all") for i in (1, 2)]

@@ -47,10 +47,10 @@ class StrategiesTest(ToyTest):
         self.python(text, "")
         self.shell("exec /usr/bin/python3 -S /cluster/node.py $1 127.1.0.1", top, count=count)
 
-    def find(self, *strategies, shrinks=True):
+    def find(self, *strategies, shrinks=True, more=()):
         """Returns the shrunk scenario of the first failure of a default sweep."""
         found = self.results("sweep", "--cluster", "cluster.txtpb", "--seeds", "1..400", "--jobs",
-                             1, "--stop-at-first", "--out", "found", codes=(1,))[0]
+                             1, "--stop-at-first", "--out", "found", *more, codes=(1,))[0]
         self.assertTrue(set(strategies) & set(found["strategies"]), found)
         capsule = f"found/seed-{found['seed']}.capsule"
         self.assertNotIn("has changed", self.sim("replay", capsule, codes=(1,)))
@@ -128,7 +128,9 @@ class StrategiesTest(ToyTest):
             for loss, end in ("EVERYTHING", "ok"), ("CONTENTS", "error empty"):
                 plan = at_step("CRASH", 'name: "risk unsynced rename"', f"loses: {loss}")
                 self.assertIn(end, self.outcome(plan, "--seed", seed))
-        self.assertIn("loses: CONTENTS", self.find("unsynced rename"))
+        # A first start with faults finds it too.
+        small = self.find("unsynced rename", more=("--set", "faults.first_start=0"))
+        self.assertIn("loses: CONTENTS", small)
 
     def test_one_connection_is_reset_between_two_sends(self):
         self.without_clients(HANDSHAKE, "survives: RESET_LINKS", count=2)
@@ -142,6 +144,18 @@ class StrategiesTest(ToyTest):
         self.shell("echo is up; while sleep 0.1; do [ $(cat n | wc -l) -lt 25 ] || exit 1; done",
                    'survives: PAUSE action { name: "count" run: "sh -c \'echo >> n\'" }')
         self.find("storm", shrinks=False)
+
+    def test_a_storm_waits_for_its_last_action(self):
+        self.shell("echo is up; sleep 1000", 'survives: PAUSE action { name: "slow" run: '
+                   '"sleep 0.05" }', count=2)
+        for more, count in ("", 3), ("alone: true", 2):
+            self.outcome("".join(fault("ACTION", at_ms, node, f'action: "slow" {more}')
+                                 for at_ms, node in ((10, 1), (30, 2), (100, 2))))
+            self.assertEqual(self.result["work"]["actions"]["slow"]["succeeded"], count)
+        self.shell("echo is up; sleep 1000", 'survives: PAUSE action { name: "locks" run: '
+                   '"sh -c \'mkdir lock && sleep 0.04 && rmdir lock\'" }')
+        counts = self.summary("1..40")["work"]["actions"]["locks"]
+        self.assertGreater(counts["succeeded"], counts["failed"])
 
     def test_a_pause_outlasts_a_lease_unless_faults_are_limited(self):
         self.without_clients("""

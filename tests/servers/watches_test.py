@@ -63,6 +63,16 @@ class WatchTest(ToyTest):
         self.store(flaw, top)
         return self.outcome(operations(*requests) + faults, duration_ms=300)
 
+    def test_a_watcher_falls_behind_by_a_bulk_load(self):
+        load = "--set", "workload.bulk_writes=300"
+        for top in WATCH, LOG:
+            self.store(top=top)
+            self.assertEqual(self.outcome("", *load), "ok")
+            self.store("reply.split(' ', 1)[1] if verb == 'poll' and len(reply) > 4000 else reply",
+                       top)
+            self.assertEqual(self.outcome(operations("poll")), "ok")
+            self.assertIn("skips", self.outcome(operations("poll"), *load))
+
     def test_each_rule(self):
         for rule, flaw in [
                 ("the revisions contradict real time",

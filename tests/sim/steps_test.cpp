@@ -9,6 +9,7 @@
 
 #include "sim/default_subject.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/step_faults.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/steps/step_counts.h"
 #include "sim/world/world.h"
@@ -79,6 +80,44 @@ TEST(Steps, ALongStartLeavesHalfOfTheFaultsForLater) {
     if (!has_begun) ++left_count;
   }
   EXPECT_NEAR(left_count, 120, 5);
+}
+
+TEST(Steps, OneStepStandsForEachCrashPoint) {
+  StepCounts counts;
+  const auto points = [&](const std::vector<std::pair<std::string, uint64_t>>& steps) {
+    std::string names;
+    counts.on_start(0);
+    for (const auto& [name, state] : steps) {
+      const StepType type = name == "W" ? StepType::kGrowth : StepType::kReport;
+      if (counts.pass(0, {.type = type, .name = name, .state = state}, 0, false).is_crash_point)
+        names += name;
+    }
+    return names;
+  };
+  // A send comes between d and e.
+  const std::vector<std::pair<std::string, uint64_t>> start = {{"a", 0}, {"b", 0}, {"W", 0},
+                                                               {"c", 1}, {"d", 1}, {"e", 2}};
+  EXPECT_EQ(points(start), "aWce");
+  EXPECT_EQ(points(start), "Wce");
+}
+
+TEST(Steps, TheTurnsCoverEachCrashPointOnce) {
+  std::map<std::string, int> hits;
+  Fault fault;
+  fault.set_kind(KILL);
+  for (uint64_t turn = 0; turn < kTurnCount; ++turn) {
+    deal_turn(turn, fault);
+    StepCounts counts;
+    for (int i = 0; i < 300; ++i) {
+      const std::string name = std::to_string(i % 100);
+      const StepCounts::Passage passage = counts.pass(0, {StepType::kChange, name}, i, false);
+      if (!counts.picks(fault, passage)) continue;
+      counts.on_picked(fault, passage);
+      ++hits[name];
+    }
+  }
+  EXPECT_THAT(hits,
+              testing::AllOf(testing::SizeIs(100), testing::Each(testing::Pair(testing::_, 1))));
 }
 
 TEST(Steps, EachHostOfALargeClusterHasItsOwnLastLine) {

@@ -16,8 +16,10 @@ constexpr int64_t kFirstKey = 10'000;
 constexpr int64_t kFirstValue = 500'000'000;
 // A client may sit at a node that takes no writes.
 constexpr int kFailureCountMax = 12;
-// System calls of all machines for each planned write. Servers that need more get a smaller load.
-constexpr uint64_t kCallsPerWriteMax = 200;
+// If all machines need more system calls for each write, the load ends after about five CPU
+// seconds.
+constexpr int64_t kCallsPerWriteMax = 300;
+constexpr int64_t kCostlyCallsMax = 150'000;
 // Padding makes a value about a quarter as large as it may be, so a load has up to 16 MB.
 constexpr int64_t kValueBytesMax = int64_t{64} << 20;
 
@@ -36,7 +38,8 @@ uint64_t BulkLoad::call_count() const {
 
 void BulkLoad::end_writer(const char* reason) {
   if (--active_count_ > 0) return;
-  programs_.say({Who::kPhase}, fmt::format("the bulk load ends after {} writes", good_count_));
+  programs_.say(Who{Who::kPhase}, fmt::format("the bulk load ends after {} writes", good_count_),
+                TraceLine::kBulkLoad);
   if (good_count_ < goal_)
     programs_.findings.remark(std::string("a bulk load ends early, because ") + reason);
 }
@@ -45,8 +48,8 @@ std::optional<BulkLoad::Write> BulkLoad::next(uint32_t client, bool has_failed) 
   Writer& writer = writers_[client];
   writer.failure_count = has_failed ? writer.failure_count + 1 : 0;
   if (has_failed && writer.is_writing) --good_count_;
-  const bool is_costly =
-      call_count() - first_call_count_ > kCallsPerWriteMax * static_cast<uint64_t>(goal_);
+  const bool is_costly = std::cmp_greater(
+      call_count() - first_call_count_, std::max(kCostlyCallsMax, kCallsPerWriteMax * good_count_));
   if (good_count_ >= goal_ || is_costly || writer.failure_count >= kFailureCountMax) {
     end_writer(is_costly ? "its writes need many system calls" : "its writes fail");
     return std::nullopt;
@@ -64,7 +67,8 @@ std::optional<BulkLoad::Write> BulkLoad::next(uint32_t client, bool has_failed) 
                                                  {"unique", std::to_string(kFirstValue + number)}})
                                   .text);
   if (opens) write.operation.set_get(true);
-  write.pause = has_failed ? programs_.setup.election_timeout / 4 : kLeastPause;
+  // A client that asks the nodes in turn fails at the absent one.
+  write.pause = writer.failure_count > 1 ? programs_.setup.election_timeout / 4 : kLeastPause;
   // The early ones are for loads that end early.
   write.is_recorded = requests_.key_count > 0 || number % (1 + goal_ / 8) == 0 ||
                       (number >= 32 && std::has_single_bit(static_cast<uint64_t>(number)));

@@ -163,8 +163,8 @@ void PlanDraft::add_at_rare_steps(int64_t from_ms) {
 }
 
 void PlanDraft::add_dealt_crashes(int64_t from_ms, int64_t deadline_ms) {
-  // This is enough for servers with about 130 crash points.
-  constexpr int kCrashCountMax = 10;
+  // Turns differ in size, so this is enough for about 150 crash points.
+  constexpr int kCrashCountMax = 16;
   std::vector<FaultKind> kinds = {KILL, KILL, KILL, KILL, CRASH, CRASH_ALL};
   std::erase_if(kinds, [&](FaultKind kind) { return !draw.allows(kind); });
   const uint64_t turn = rank_in_strategy(draw);

@@ -210,7 +210,7 @@ std::vector<bool> most_interesting(const std::vector<Interest>& interests, size_
 void drop_idle_phases(Oracle oracle, const Story& story, std::vector<TraceLine>& lines) {
   if (checks_final_state(oracle) || oracle == Oracle::kEventualConsistency) return;
   std::erase_if(lines, [&](const TraceLine& line) {
-    return line.who.kind == Who::kPhase &&
+    return line.who.kind == Who::kPhase && line.kind != TraceLine::kBulkLoad &&
            std::ranges::none_of(story.faults(), [&](const Story::FaultSpan& fault) {
              return fault.begin < line.at && fault.end.value_or(line.at) >= line.at;
            });
