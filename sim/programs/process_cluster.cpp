@@ -349,6 +349,7 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   report_lacks();
   add_remarks();
   count_work();
+  turns_.count_read_nodes(result);
   for (const auto& [key, property] : programs_.sdk.properties)
     result.properties.push_back(property);
   result.remarks = findings_.remarks();

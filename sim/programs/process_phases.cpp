@@ -43,6 +43,8 @@ void ProcessCluster::after_event() {
   write_cores_if_due();
   if (phase_ <= Phase::kComeUp) release_services();
   if (awaits_health_checks_) on_deadline();
+  // The node that was to miss the load may be the only primary.
+  if (phase_ == Phase::kClients && clients_->is_load_stuck()) run_.faults.bring_back();
   while (is_complete()) {
     is_over_ = phase_ == Phase::kLastWork;
     if (is_over_) return;

@@ -475,10 +475,13 @@ void FaultRunner::record_affected_hosts(const FaultState& state) {
 // example because the node that should crash was already down. Lists such targets in `unaffected`.
 bool FaultRunner::apply_to_hosts(size_t position, std::vector<uint32_t>& unaffected) {
   const std::vector<uint32_t>& targets = fault_states_[position].targets;
+  std::vector<uint32_t> affected;
   for (const uint32_t number : targets) {
-    if (!apply_to_host(env_.plan[position], *env_.hosts[number])) unaffected.push_back(number);
+    const bool acts = apply_to_host(env_.plan[position], *env_.hosts[number]);
+    // Two roles may be the same host.
+    if (!contains(affected, number)) (acts ? affected : unaffected).push_back(number);
   }
-  return unaffected.size() < targets.size();
+  return !affected.empty();
 }
 
 // Applies the fault to one host. Returns false if it had no effect on this host.

@@ -70,6 +70,18 @@ class ReplicasTest(ToyTest):
             self.assertIn("no final read is known to come from the data of n2, n3",
                           self.sim(*command))
 
+    def test_the_last_client_finds_the_only_node_that_serves(self):
+        self.python('serve(lambda *words: register(*words) if ID == 2 else "failed")',
+                    REGISTER + "survives: PAUSE", count=3)
+        self.assertIn("from the data of n1, n3 (leads_when may help)",
+                      self.sweep("1..3", *READ_ALL))
+        self.python('serve(lambda *words: "failed")', REGISTER, count=3)
+        self.assertIn("liveness", self.outcome())
+
+    def test_the_run_without_faults_takes_no_node_away(self):
+        self.replicas(lost="ID == 3")
+        self.assertIn("ok without faults", self.sweep("1..2", *READ_ALL, code=1))
+
     def test_no_node_is_taken_away_if_the_file_does_not_survive_that(self):
         self.replicas(lost="ID == 3", top="survives: CLOCK_JUMP")
         self.assertEqual(self.outcome(operations("add k0 1"), *READ_ALL), "ok")
@@ -102,8 +114,9 @@ class GrowthTest(ToyTest):
         self.assertIn("new keys", found["strategies"])
         self.sim("shrink", f"found/seed-{found['seed']}.capsule", "--out", "small")
         self.assertLessEqual((self.folder / "small").read_text().count("operation {"), 8)
-        for own in "keys: 4", 'request { text: "write {key} 1" } request { text: "read {key}" }':
-            self.python(node, f"{REGISTER} survives: CLOCK_JUMP {own}")
+        requests = 'request { text: "write {key} 1" } request { text: "read {key}" }'
+        for own in REGISTER + "keys: 4", 'model: "register" ' + requests:
+            self.python(node, own + " survives: CLOCK_JUMP")
             self.sweep("1..47")
 
     def test_first_inserts_of_a_key_collide(self):
@@ -162,6 +175,21 @@ class GrowthTest(ToyTest):
         self.assertRegex(
             self.trace("--set", "workload.bulk_writes=5100", "--set", "boot_seed=1"),
             r"(?s)kill n2, so that it misses.*ends after 5100 writes.*keys loaded: 510\d")
+
+    def test_a_node_that_the_load_needs_returns(self):
+        self.python('serve(lambda *words: register(*words) if ID == 3 else "failed")',
+                    REGISTER + "survives: KILL", count=3)
+        self.assertRegex(self.trace("--set", "workload.bulk_writes=5001", "--set", "boot_seed=1"),
+                         r"(?s)kill n3, so that it misses.*ends after 5001 writes")
+
+    def test_a_sweep_that_ends_during_a_load_is_not_stuck(self):
+        self.python("""
+            def answer(verb, key, *value):
+                sum(range(10**6 if len(key) > 3 else 0))
+                return register(verb, key, *value)
+            serve(answer)
+        """, REGISTER + "survives: CLOCK_JUMP")
+        self.assertNotIn("stuck", self.sweep("30..40", "--for", "6s"))
 
     def test_a_member_is_removed_while_it_joins(self):
         self.shell('echo "@start$2"; sleep 0.1; echo is up; sleep 1000', nodes="""

@@ -103,7 +103,7 @@ class StepsTest(ToyTest):
         self.shell(f"""for word in {" ".join(words)}; do echo about $word; done
                        for word in {" ".join(words)}; do : >$word; done; echo is up; sleep 100""",
                    "survives: KILL")
-        steps = self.summary("1..75")["work"]["steps"]  # 16 with faults in the first start
+        steps = self.summary("1..140")["work"]["steps"]  # 32 with faults in the first start
         missed = [name.split()[0] for name, row in steps.items() if not row["faults"]]
         self.assertEqual(missed.count("create") + missed.count("empty"), 0)
         self.assertGreaterEqual(missed.count("print"), len(words) - 1)

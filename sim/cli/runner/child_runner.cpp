@@ -18,19 +18,22 @@ sim::RunResult ChildRunner::run(const sim::RunSpec& spec) {
   return finish(spec);
 }
 
+void ChildRunner::start(const sim::Subject& subject) {
+  if (child_) return;
+  child_.emplace([&](Channel& parent) {
+    SharedRuns runs(scenario_);
+    serve_runs(subject, parent, [&](const RunOrder& order) {
+      return order.stage ? runs.run(order.spec, *order.stage) : runs.run_alone(order.spec);
+    });
+    runs.forget_boot();
+    return kExitOk;
+  });
+  CHECK(child_->error().empty(), "{}", child_->error());
+}
+
 void ChildRunner::begin(const sim::RunSpec& spec, std::optional<uint64_t> stage) {
   is_reused_ = child_.has_value();
-  if (!is_reused_) {
-    child_.emplace([&](Channel& parent) {
-      SharedRuns runs(scenario_);
-      serve_runs(spec.subject, parent, [&](const RunOrder& order) {
-        return order.stage ? runs.run(order.spec, *order.stage) : runs.run_alone(order.spec);
-      });
-      runs.forget_boot();
-      return kExitOk;
-    });
-    CHECK(child_->error().empty(), "{}", child_->error());
-  }
+  start(spec.subject);
   is_busy_ = true;
   child_->send(packed(RunOrder{spec, stage}));
 }

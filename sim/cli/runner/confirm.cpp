@@ -25,6 +25,8 @@ constexpr std::string_view kNotRepeated =
     "[not repeated: the sweep has ended before a second run could confirm this violation]";
 constexpr std::string_view kNotTriedOnMildDisk =
     "[may need disk.harsh: the sweep has ended before the run without it]";
+constexpr std::string_view kOthersTriedOnMildDisk =
+    "[may need disk.harsh: only the first seeds with this failure were tried without it]";
 
 sim::RunResult with_caveat(sim::RunResult result, std::string_view caveat) {
   const auto line = sim::FailureText::sentence(std::string(caveat), "");
@@ -147,12 +149,14 @@ sim::RunResult run_confirmed(const sim::RunSpec& spec, const RunForResult& run,
   if (repeated != nullptr && repeated->empty()) first.waits_for_recovery = false;
   sim::RunResult result = run_shared ? run_shared(first) : run(first);
   if (!result.violation || (repeated != nullptr && result.is_known())) return result;
-  if (repeated == nullptr || (*repeated)[fingerprint(result)] < kRepeatCountMax) {
+  if (repeated == nullptr || (*repeated)[fingerprint(result)].same < kRepeatCountMax) {
     if (on_interim) on_interim(unrepeated(result));
     result = repeated_result(spec, std::move(result), run);
-    if (repeated != nullptr && result.violation) ++(*repeated)[fingerprint(result)];
+    if (repeated != nullptr && result.violation) ++(*repeated)[fingerprint(result)].same;
   }
   if (!spec.params.disk().harsh() || !result.violation) return result;
+  if (repeated != nullptr && ++(*repeated)[fingerprint(result)].mild > kRepeatCountMax)
+    return with_caveat(std::move(result), kOthersTriedOnMildDisk);
   if (on_interim) on_interim(with_caveat(result, kNotTriedOnMildDisk));
   const sim::RunResult mild = run(without_harsh_disk(spec));
   result.cpu_ns += mild.cpu_ns;
@@ -196,7 +200,8 @@ std::shared_ptr<const sim::TestRun> run_calm_test(const sim::Subject& subject) {
 Trial try_without_faults(const SweepOptions& options, const std::function<bool()>& is_interrupted) {
   std::vector<std::string> assignments = options.assignments;
   std::erase_if(assignments, [&](const std::string& one) {
-    return options.subject.has_test || one.starts_with("faults.") || one.starts_with("network.");
+    return options.subject.has_test || one.starts_with("faults.") || one.starts_with("network.") ||
+           one.starts_with("workload.read_replicas") || one.starts_with("workload.bulk_writes");
   });
   sim::RunSpec spec;
   if (!make_run_spec(options.subject, {}, kCalmSeed, assignments, spec).empty()) {

@@ -13,8 +13,12 @@ namespace tally::tools {
 
 using RunForResult = std::function<sim::RunResult(const sim::RunSpec&)>;
 
-// How often violations with each fingerprint have come again.
-using RepeatCounts = std::map<std::string, int>;
+// How often violations with each fingerprint have come again, and were tried on the mild disk.
+struct Repeats {
+  int same = 0;
+  int mild = 0;
+};
+using RepeatCounts = std::map<std::string, Repeats>;
 // Is called before each further run of a violation, with the result that stands if that run is cut
 // short. The message of this result says what has not been checked.
 using OnInterim = std::function<void(sim::RunResult)>;

@@ -63,8 +63,8 @@ RunResult run_for_story(sim::World& world, const sim::Subject& subject) {
 }  // namespace
 
 int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
-  std::optional<RunResult> mild;
-  if (spec.params.disk().harsh()) mild = ChildRunner(kNoWallLimitNs).run(without_harsh_disk(spec));
+  ChildRunner mild_disk(kNoWallLimitNs);
+  if (spec.params.disk().harsh()) mild_disk.start(spec.subject);
   const auto began = WallClock::now();
   sim::World world(spec);
   current_world = &world;
@@ -76,13 +76,16 @@ int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   if (RunSpec again = spec; learn_spins(result, again)) {
     if (spec.trace)
       spec.trace({.words = "a thread spins, so the run begins again and lets it yield"});
+    mild_disk.stop();
     return run_in_this_process(again, on_result);
   }
-  if (mild && result.violation) {
-    result.violation->message += harsh_disk_text(fingerprint(result), *mild);
+  const auto wall_ns = static_cast<uint64_t>((WallClock::now() - began).count());
+  if (spec.params.disk().harsh() && result.violation) {
+    result.violation->message +=
+        harsh_disk_text(fingerprint(result), mild_disk.run(without_harsh_disk(spec)));
   }
-  const int code =
-      on_result(world, result, static_cast<uint64_t>((WallClock::now() - began).count()));
+  mild_disk.stop();
+  const int code = on_result(world, result, wall_ns);
   std::fflush(stdout);
   return code;
 }

@@ -139,7 +139,8 @@ void add_unseen(const sim::SweepRecord& record, Counts& gaps) {
   }
   if (!unread.empty()) {
     gaps.items.push_back(
-        fmt::format("no final read is known to come from the data of {}", fmt::join(unread, ", ")));
+        fmt::format("no final read is known to come from the data of {}{}", fmt::join(unread, ", "),
+                    record.seen.contains("became_leader") ? "" : " (leads_when may help)"));
   }
   std::vector<std::string> cut_short;
   for (const auto& [name, one] : untested.cut_short)

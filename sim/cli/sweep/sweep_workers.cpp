@@ -25,6 +25,8 @@ namespace {
 using WallClock = std::chrono::steady_clock;
 
 constexpr uint64_t kNoSeed = ~uint64_t{0};
+// The first seed of a boot writes the load for all, which takes much longer than any other run.
+constexpr std::chrono::minutes kBulkLoadTimeMax{5};
 
 // Data in shared memory, through which the main process and its worker processes keep track of the
 // seeds to simulate.
@@ -160,6 +162,12 @@ class Workers {
     hooks_.on_cut_result(*std::exchange(worker.interim, std::nullopt));
   }
 
+  bool has_bulk_load(uint64_t seed) const {
+    sim::RunSpec spec;
+    sim::make_run_spec(options_.subject, options_.scenario, seed, options_.assignments, spec);
+    return spec.params.workload().bulk_writes() > 0;
+  }
+
   // A seed that was just unlucky to begin last says nothing, and is left out.
   void report_stuck_seeds() {
     for (unsigned number = 0; number < workers_.size(); ++number) {
@@ -170,6 +178,7 @@ class Workers {
       if (!worker.child || result.seed == kNoSeed || result.seed == worker.reported_seed) continue;
       if (!slowest_ || busy < std::max<WallClock::duration>(std::chrono::seconds(3), 5 * *slowest_))
         continue;
+      if (busy < kBulkLoadTimeMax && has_bulk_load(result.seed)) continue;
       result.set_verdict(
           sim::RunResult::Verdict::kUndecided,
           fmt::format("the run seems stuck: --for has ended it after {} s, and the slowest other "

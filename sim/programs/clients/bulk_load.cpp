@@ -15,7 +15,7 @@ namespace {
 constexpr int64_t kFirstKey = 10'000;
 constexpr int64_t kFirstValue = 500'000'000;
 // A client may sit at a node that takes no writes.
-constexpr int kFailureCountMax = 12;
+constexpr int kFailureCountMax = 28;
 // If all machines need more system calls for each write, the load ends after about five CPU
 // seconds.
 constexpr int64_t kCallsPerWriteMax = 300;
@@ -34,6 +34,11 @@ uint64_t BulkLoad::call_count() const {
   uint64_t count = 0;
   for (const Program* program : programs_.all) count += program->machine().call_count();
   return count;
+}
+
+bool BulkLoad::is_stuck() const {
+  return std::ranges::all_of(
+      writers_, [](const Writer& one) { return one.failure_count >= kFailureCountMax / 2; });
 }
 
 void BulkLoad::end_writer(const char* reason) {

@@ -29,6 +29,8 @@ class BulkLoad {
   // `has_failed` is about the client's last write. Returns nullopt when the client is done.
   std::optional<Write> next(uint32_t client, bool has_failed);
   bool is_done() const { return active_count_ == 0; }
+  // Returns true if all clients have failed for longer than an election takes.
+  bool is_stuck() const;
 
  private:
   struct Writer {

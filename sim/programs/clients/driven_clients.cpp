@@ -65,6 +65,7 @@ class DrivenClients final : public ProgramClients {
     for (uint32_t client = 0; client < prober(); ++client) choose_bulk_write(all_[client], false);
   }
   bool has_booted() const override { return !bulk_load_ || bulk_load_->is_done(); }
+  bool is_load_stuck() const override { return bulk_load_ && bulk_load_->is_stuck(); }
   void start() override { clients_.start(); }
   bool is_done() const override { return is_done_; }
 
@@ -120,7 +121,6 @@ class DrivenClients final : public ProgramClients {
     if (story != nullptr && result.history.empty()) add_calls_to(*story, history_);
     if (setup.check || result.history.empty()) result.jepsen_history = text.json;
     count_requests(result);
-    count_read_nodes(result);
     if (findings_.is_decided()) return;
     report_checked(check(), findings_);
     // A check program may rely on the final requests.
@@ -160,7 +160,17 @@ class DrivenClients final : public ProgramClients {
   uint32_t prober() const { return clients_.client_count() - 1; }
 
   size_t number_of(const Driven& one) const {
+    if (&one == &all_[prober() + home_]) return prober();
     return static_cast<size_t>(std::ranges::find(all_, one.driver, &Driven::driver) - all_.begin());
+  }
+
+  // A client program may be bound to one node, and only another one may have to serve.
+  void move_home_if_turned_away(const Driven& one, const ClientCall& call) {
+    const size_t reader_count = programs_.setup.readers.size();
+    if (&one != &all_[prober() + home_] || reader_count < 2 || !call.is_turned_away ||
+        must_serve(programs_, history_, *call.node))
+      return;
+    home_ = 1 + (prober() + ++move_count_) % reader_count;
   }
 
   void step(Driven& one) {
@@ -207,7 +217,9 @@ class DrivenClients final : public ProgramClients {
     call.is_extra = request.purpose == Purpose::kBulkLoad || request.purpose == Purpose::kExtra;
     if (!request.is_recorded)
       return one.driver->send(Padding().with(call, request.value_bytes_max));
-    model_->on_send(number_of(one), one.driver->end_count(), call);
+    // A move begins a new session, like the end of a program.
+    const uint64_t moves = number_of(one) == prober() ? move_count_ << 16 : 0;
+    model_->on_send(number_of(one), one.driver->end_count() + moves, call);
     const Params::Workload& params = programs_.env.params.workload();
     const bool is_padded = model_->has_values(call) && request.purpose != Purpose::kBulkLoad;
     const ClientCall padded =
@@ -295,6 +307,7 @@ class DrivenClients final : public ProgramClients {
     if (request.purpose == Purpose::kTest)
       return clients_.end_unrecorded(one.lanes[(request.id.lane - 1) % kLanesPerClient],
                                      call.outcome());
+    move_home_if_turned_away(one, call);
     last_attempt_ = text;
     if (call.is_answered())
       last_attempt_ += ". If the last reads only take that long, allow more time";
@@ -308,7 +321,8 @@ class DrivenClients final : public ProgramClients {
   }
 
   void queue_late(const FinalRequests::Next& next, Purpose purpose) {
-    Driven& one = all_[next.client.value_or(prober()) + (next.reader ? *next.reader + 1 : 0)];
+    const uint32_t client = next.client.value_or(prober());
+    Driven& one = all_[client + (next.reader ? *next.reader + 1 : client == prober() ? home_ : 0)];
     queue(one, {{one.client * kLanesPerClient + 1, ++final_count_}, next.operation, purpose},
           next.pause);
   }
@@ -369,19 +383,6 @@ class DrivenClients final : public ProgramClients {
     }
   }
 
-  void count_read_nodes(RunResult& result) const {
-    const ClusterSetup& setup = programs_.setup;
-    if (!setup.has_replicas()) return;
-    for (const uint32_t node : setup.data_nodes) {
-      const auto reads_it = [&](const ClientCall& call) {
-        return call.client == prober() && call.is_read && call.is_answered() && call.node == node &&
-               (call.is_from_own_data || model_->traits().reads_at_own_node);
-      };
-      result.reached[std::string(kDataRead) + to_string(programs_.who(node))] =
-          std::ranges::any_of(history_, reads_it) ? 1 : 0;
-    }
-  }
-
   void report_no_recovery() {
     if (findings_.failure()) return;
     if (model_->traits().explains_stalls) findings_.report_all(check().findings);
@@ -423,6 +424,8 @@ class DrivenClients final : public ProgramClients {
   // From prober() on, they share the last client's machine, and make the final requests:
   // first the one that may ask any node, and then the readers.
   std::deque<Driven> all_;
+  size_t home_ = 0;  // which of these gets the requests for any node
+  uint64_t move_count_ = 0;
   KeyWindow keys_;
   std::optional<BulkLoad> bulk_load_;
   std::unique_ptr<FinalRequests> extra_requests_;

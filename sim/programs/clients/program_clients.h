@@ -21,6 +21,7 @@ class ProgramClients {
   // The boot is nearly over. Programs that only wait for requests can start.
   virtual void boot() {}
   virtual bool has_booted() const { return true; }
+  virtual bool is_load_stuck() const { return false; }  // see BulkLoad
   // The run has its own seed. The test waits until is_prepared().
   virtual void prepare() {}
   virtual bool is_prepared() const { return true; }

@@ -6,6 +6,8 @@
 #include <tuple>
 #include <utility>
 
+#include "sim/programs/models/watches.h"
+
 namespace tally::sim {
 
 // Waits until any node answers, and then asks for each key once at each node.
@@ -37,8 +39,11 @@ class ReplicaTurns::Reads final : public FinalRequests {
       answered_[*ended.node].insert(ended.request);
       if (ended.is_from_own_data) turns_.serving_.insert(*ended.node);
     }
+    has_refusal_ |= ended.is_turned_away;
     if (++position_ < keys_.size() * readers_.size() && waited < 2 * setup_.recovers_within)
       return ask(kLeastPause);
+    // Where the others refuse to pass a read on, the one that answers is the leader.
+    if (has_refusal_ && answered_.size() == 1) turns_.serving_.insert(answered_.begin()->first);
     for (const uint32_t node : turns_.serving_) {
       if (answered_[node].size() == keys_.size()) turns_.unread_.erase(node);
     }
@@ -59,6 +64,7 @@ class ReplicaTurns::Reads final : public FinalRequests {
   const std::deque<ClientOperation> keys_;
   std::vector<size_t> readers_;  // the positions of the present nodes in ClusterSetup::data_nodes
   size_t position_ = 0;          // among all pairs of a key and a reader
+  bool has_refusal_ = false;
   std::map<uint32_t, std::set<std::string>> answered_;  // by node
 };
 
@@ -101,6 +107,21 @@ std::optional<ReplicaTurns::Turn> ReplicaTurns::next(std::optional<uint32_t> lea
   has_service_ = false;
   turn.reads = std::make_unique<Reads>(*this, std::move(keys), turn.absent);
   return turn;
+}
+
+void ReplicaTurns::count_read_nodes(RunResult& result) const {
+  const ClusterSetup& setup = programs_.setup;
+  if (!setup.has_replicas()) return;
+  for (const uint32_t node : setup.data_nodes) {
+    const auto reads_it = [&](const ClientCall& call) {
+      return (call.follows_healing || call.is_extra) && call.is_read && call.is_answered() &&
+             call.node == node && !is_of_watch(call) &&
+             (call.is_from_own_data || setup.model->traits().reads_at_own_node);
+    };
+    const bool is_read =
+        (turn_count_ > 0 && !unread_.contains(node)) || std::ranges::any_of(history_, reads_it);
+    result.reached[std::string(kDataRead) + to_string(programs_.who(node))] = is_read ? 1 : 0;
+  }
 }
 
 }  // namespace tally::sim

@@ -27,6 +27,8 @@ class ReplicaTurns {
 
   // Returns nullopt when all nodes are read, or no further turn would help.
   std::optional<Turn> next(std::optional<uint32_t> leader);
+  // Notes in RunResult::reached whose data these or the final reads have come from.
+  void count_read_nodes(RunResult& result) const;
 
  private:
   class Reads;

@@ -162,12 +162,11 @@ void PlanDraft::add_at_rare_steps(int64_t from_ms) {
   add_step_faults(draw.seed, weighted, style, faults);
 }
 
-void PlanDraft::add_dealt_crashes(int64_t from_ms, int64_t deadline_ms) {
+void PlanDraft::add_dealt_crashes(uint64_t turn, int64_t from_ms, int64_t deadline_ms) {
   // Turns differ in size, so this is enough for about 150 crash points.
   constexpr int kCrashCountMax = 16;
   std::vector<FaultKind> kinds = {KILL, KILL, KILL, KILL, CRASH, CRASH_ALL};
   std::erase_if(kinds, [&](FaultKind kind) { return !draw.allows(kind); });
-  const uint64_t turn = rank_in_strategy(draw);
   for (int i = 0; i < kCrashCountMax && !kinds.empty(); ++i) {
     const ParamDrawer drawer(tally::draw(draw.seed, faults.size()));
     Fault& fault = add_drawn(kinds[scale(drawer.bits("dealt"), kinds.size())], from_ms);

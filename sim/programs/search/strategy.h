@@ -64,7 +64,7 @@ class PlanDraft {
   // Adds the faults of faults.rare_paths, unless that has been done.
   void add_at_rare_steps(int64_t from_ms);
   // Adds kills and power losses for the crash points whose turn it is.
-  void add_dealt_crashes(int64_t from_ms, int64_t deadline_ms);
+  void add_dealt_crashes(uint64_t turn, int64_t from_ms, int64_t deadline_ms);
   // Adds a fault if none is sure to take effect.
   void ensure_effect();
   // Without what does not fit into the run, whose length the user may have given.
@@ -98,12 +98,13 @@ struct StrategyRow {
 
 // Returns the seed's main strategy, and then its additions.
 std::vector<StrategyRow> choose_strategies(const SeedDraw& draw);
-// Returns how many seeds before this one have the same main strategy, since some round number.
-uint64_t rank_in_strategy(const SeedDraw& draw);
+// Each second seed of a main strategy gets the next number, for add_dealt_crashes(). The others are
+// left to chance, which also hits later passages of a step.
+std::optional<uint64_t> dealt_turn(const SeedDraw& draw);
 
-extern const Strategy kFaultsAtSteps, kDiskErrors, kFirstStartFaults, kFailureInStages, kRaces,
-    kStorm, kSilentFailOver, kHeavyLoad, kServerLease, kApplicationLease, kMemberReplacement,
-    kLongTransactions;
+extern const Strategy kFaultsAtSteps, kStepsOrTurn, kDiskErrors, kFirstStartFaults,
+    kFailureInStages, kRaces, kStorm, kSilentFailOver, kHeavyLoad, kServerLease, kApplicationLease,
+    kMemberReplacement, kLongTransactions;
 extern const Strategy kAfterEarlyAnswer, kAfterUnsyncedRestart, kAfterUnsyncedRename,
     kLastPowerLoss, kHarshDisk, kSocketResets, kLargeValues, kThreadDelays, kBusyServer, kBusyTest,
     kSlowLoopback, kNewAddresses, kNewKeys, kBulkLoad, kEveryReplica;

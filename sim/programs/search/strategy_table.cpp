@@ -11,7 +11,7 @@ constexpr Strategy kRandomFaults;
 // A seed has one of those that fit its file. The shares are weights.
 constexpr StrategyRow kMainStrategies[] = {
     // Most bugs of real servers need a kill or a power loss between two calls.
-    {"steps", 26, &kFaultsAtSteps},
+    {"steps", 26, &kStepsOrTurn},
     // Only this one has every kind of fault, and assumes nothing.
     {"random faults", 12, &kRandomFaults},
     // Stale reads need it, and even then only few seeds show one.
@@ -62,7 +62,7 @@ constexpr StrategyRow kAdditions[] = {
     // Lost writes and stale reads show best on keys that are used for long.
     {"new keys", 25, &kNewKeys},
     // It costs as much as the rest of a run, and its restarts free nodes that are stuck.
-    {"every replica", 15, &kEveryReplica},
+    {"every replica", 12, &kEveryReplica},
 };
 
 std::vector<StrategyRow> lots_for(const SeedDraw& draw) {
@@ -92,14 +92,15 @@ std::vector<StrategyRow> choose_strategies(const SeedDraw& draw) {
   return chosen;
 }
 
-uint64_t rank_in_strategy(const SeedDraw& draw) {
+std::optional<uint64_t> dealt_turn(const SeedDraw& draw) {
+  if (!draw.first_allowed({KILL, CRASH, CRASH_ALL})) return std::nullopt;
   constexpr uint64_t kCountedSeedsMax = 4096;
   const std::vector<StrategyRow> lots = lots_for(draw);
   uint64_t rank = 0;
   for (uint64_t seed = draw.seed - draw.seed % kCountedSeedsMax; seed < draw.seed; ++seed) {
     if (lot_of(seed, lots).strategy == lot_of(draw.seed, lots).strategy) ++rank;
   }
-  return rank;
+  return rank % 2 == 0 ? std::optional(rank / 2) : std::nullopt;
 }
 
 }  // namespace tally::sim

@@ -29,8 +29,6 @@ bool bulk_load_fits(const SeedDraw& draw) {
 
 void tune_bulk_load(const SeedDraw& draw, Params& params) {
   params.mutable_workload()->set_bulk_writes(write_count_for(draw));
-  // Otherwise, the seeds with a harsh disk would need a load of their own.
-  params.mutable_disk()->set_written_back(true);
   params.set_event_count_max(params.event_count_max() + 2'000'000);
 }
 

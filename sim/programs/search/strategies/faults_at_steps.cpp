@@ -23,29 +23,38 @@ void tune_steps(const SeedDraw& draw, Params& params) {
   draw.set_weights(weights, params);
   draw.set_window(draw.one_of("steps.window", {4, 5, 6, 8}), params);
   draw.hurry_sometimes(params);
-  params.mutable_faults()->set_rare_paths(draw.one_of("faults.rare_paths", {3, 6, 12}));
+  params.mutable_faults()->set_rare_paths(draw.one_of("faults.rare_paths", {3, 6, 12, 20}));
   params.mutable_faults()->set_aimed_percent(0);
 }
 
-void plan_steps(PlanDraft& plan) {
+// Random kills would end the sequences of steps before their last points have had their turn.
+void tune_steps_or_turn(const SeedDraw& draw, Params& params) {
+  tune_steps(draw, params);
+  if (!dealt_turn(draw)) return;
+  draw.set_window(8, params);
+  params.mutable_faults()->set_rare_paths(1);
+}
+
+void plan_turn(PlanDraft& plan) {
   const SeedDraw& draw = plan.draw;
+  const std::optional<uint64_t> turn = dealt_turn(draw);
+  if (!turn) return;
   plan.add_at_random_times(plan.begin_ms);
   const int64_t later_ms =
       draw.between("steps.later", plan.begin_ms, (plan.begin_ms + plan.end_ms) / 2);
   // In each second round, the frequent steps get their turn when there is more data.
-  const bool is_late = rank_in_strategy(draw) / kTurnCount % 2 == 1;
-  plan.add_dealt_crashes(is_late ? later_ms : plan.first_step_ms(), plan.end_ms);
+  const bool is_late = *turn / kTurnCount % 2 == 1;
+  plan.add_dealt_crashes(*turn, is_late ? later_ms : plan.first_step_ms(), plan.end_ms);
   // Without a restart, its crash points would miss their turn.
   if (const auto kind = draw.first_allowed({KILL, STOP, CRASH})) {
-    Fault& restart =
-        plan.add_drawn(*kind, draw.between("steps.restart", later_ms,
-                                           plan.end_ms - 1 - (plan.end_ms - 1 - later_ms) / 2));
+    Fault& restart = plan.add_drawn(*kind, later_ms);
     restart.set_duration_ms(std::min(restart.duration_ms(), 1 + draw.timeout_ms / 4));
   }
 }
 
 }  // namespace
 
-const Strategy kFaultsAtSteps = {steps_fit, tune_steps, plan_steps};
+const Strategy kFaultsAtSteps = {steps_fit, tune_steps};
+const Strategy kStepsOrTurn = {steps_fit, tune_steps_or_turn, plan_turn};
 
 }  // namespace tally::sim

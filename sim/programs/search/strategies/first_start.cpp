@@ -55,13 +55,16 @@ void add_first_start_faults(PlanDraft& plan) {
   if (faults.first_start() == 0) return;
   for (int64_t left = faults.first_start(); left > 0; --left)
     add_in_first_start({CRASH, CRASH_ALL, CRASH_POINT, KILL, PAUSE, PARTITION}, false, plan);
-  if (faults.rare_paths() == 0) return;
-  for (int64_t left = std::min<int64_t>(faults.rare_paths(), 4); left > 0; --left)
-    add_in_first_start({KILL, KILL, CRASH, STOP, SYNC_FAILS, DISK_FULL}, true, plan);
-  const size_t first_dealt = plan.faults.size();
-  plan.add_dealt_crashes(0, 3 * plan.draw.timeout_ms);
-  for (size_t i = first_dealt; i < plan.faults.size(); ++i)
-    plan.faults[i].mutable_trigger()->set_first_start(true);
+  if (const auto turn = dealt_turn(plan.draw); turn && faults.rare_paths() > 0) {
+    const size_t first = plan.faults.size();
+    plan.add_dealt_crashes(*turn, 0, 3 * plan.draw.timeout_ms);
+    for (size_t i = first; i < plan.faults.size(); ++i)
+      plan.faults[i].mutable_trigger()->set_first_start(true);
+    return;
+  }
+  for (int64_t left = std::min<int64_t>(faults.rare_paths(), 6); left > 0; --left)
+    add_in_first_start({KILL, KILL, KILL, KILL, KILL, CRASH, CRASH, STOP, SYNC_FAILS, DISK_FULL},
+                       true, plan);
 }
 
 const Strategy kFirstStartFaults = {first_start_fits, tune_first_start, plan_first_start};
