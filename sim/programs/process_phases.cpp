@@ -6,7 +6,6 @@
 
 #include "core/check.h"
 #include "sim/plan/planner.h"
-#include "sim/programs/clients/bulk_load.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/sim_tcp.h"

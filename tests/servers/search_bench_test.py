@@ -110,9 +110,9 @@ class SearchBenchTest(ClusterTest):
         self.assertEqual({hunt.cause_of(one) for one in failures}, set(bugs))
         for one in failures[:20]:
             trace = self.sim("run", one.seed, "--cluster", cluster, "--trace", "text", codes=(1,))
-            losses = [line for line in trace.splitlines() if re.search(r"fault \d+: .*loses power", line)]
-            self.assertEqual("CRASH" in one.faults,
-                             any(not re.search("no effect|never triggered", line) for line in losses))
+            losses = re.findall(r"fault \d+: .*loses power.*", trace)
+            has_happened = any(not re.search("no effect|never triggered", one) for one in losses)
+            self.assertEqual("CRASH" in one.faults, has_happened)
 
     def test_what_a_fixed_version_shows_too_does_not_count(self):
         lost = failure("linearizability: lost")

@@ -11,9 +11,6 @@
 
 namespace tally::sim {
 
-// A replica misses a load with more writes. Many servers keep about so many for their followers.
-inline constexpr int64_t kFarBehind = 5000;
-
 class BulkLoad {
  public:
   struct Write {

@@ -82,6 +82,9 @@ struct JepsenForm {
   bool has_missed = false;  // it has found nothing to do, which Jepsen calls a failure
 };
 
+// A replica misses a load with more writes. Many servers keep about so many for their followers.
+inline constexpr int64_t kFarBehind = 5000;
+
 // The requests of a bulk load, as templates.
 struct BulkRequests {
   std::string write = {};    // empty if the model has none

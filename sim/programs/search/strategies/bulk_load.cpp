@@ -1,7 +1,6 @@
 // Some code runs only with much data: page splits, further log files, snapshots, and the catching
 // up of those who have missed it. The seeds of a boot share the cost of writing it.
-#include "sim/programs/clients/bulk_load.h"
-
+#include "sim/programs/models/model.h"
 #include "sim/programs/search/strategy.h"
 #include "sim/world/stages.h"
 
