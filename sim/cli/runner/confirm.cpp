@@ -214,27 +214,34 @@ Trial try_without_faults(const SweepOptions& options, const std::function<bool()
   // Each run has its own process, whose id and addresses must not matter.
   const GoesOn is_in_time = for_ns(options.wall_ns_max);
   bool is_cut = false;
-  const auto run_once = [&](std::optional<uint64_t> stage) {
-    ChildRunner runner(kNoWallLimitNs);
+  const auto finish = [&](ChildRunner& runner) {
     runner.is_cancelled = [&] {
       progress.show([] { return "trying a run without faults"; });
       return is_cut = is_interrupted() || (options.wall_ns_max > 0 && !is_in_time());
     };
-    runner.begin(spec, stage);
     return runner.finish(spec);
   };
+  const auto run_once = [&] {
+    ChildRunner runner(kNoWallLimitNs);
+    runner.begin(spec, std::nullopt);
+    return finish(runner);
+  };
   Trial trial;
-  sim::RunResult result = run_once(std::nullopt);
+  ChildRunner copy(kNoWallLimitNs);
+  const bool are_side_by_side = options.jobs > 1;
+  if (are_side_by_side) copy.begin(spec, 0);
+  sim::RunResult result = run_once();
   const sim::RunResult first = result;
   if (first.test) spec.spins = first.test->spins;
   if (!result.is_unsupported()) {
-    const sim::RunResult copied = run_once(0);
+    if (!are_side_by_side) copy.begin(spec, 0);
+    const sim::RunResult copied = finish(copy);
     if (!is_cut && (copied.digest != result.digest || fingerprint(copied) != fingerprint(result))) {
-      result = repeated_result(spec, result,
-                               [&](const sim::RunSpec&) { return run_once(std::nullopt); });
+      result = repeated_result(spec, result, [&](const sim::RunSpec&) { return run_once(); });
       trial.sharing_problem = "a copy of these programs does not run as they do";
     }
   }
+  copy.stop();
   progress.clear();
   is_cut |= is_interrupted();  // the signal may also have hit the programs
   if (is_cut && (!first.violation || first.is_known())) {
