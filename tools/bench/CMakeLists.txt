@@ -12,6 +12,7 @@ if(benchmark_FOUND)
 endif()
 tally_bench(snapshot_bench tally_core Threads::Threads)
 tally_bench(floor_bench tally_net)
+tally_bench(floor_server tally_net)
 tally_bench(wait_bench tally_core)
 # The search benchmark and its test preload this library into servers.
 if(NOT TALLY_SANITIZE)

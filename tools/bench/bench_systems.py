@@ -173,6 +173,29 @@ class Redis(Peer):
         return self.port
 
 
+class Floor(Peer):
+    """A program that does nothing for an increment but two syncs (see floor_server.cpp)."""
+
+    def __init__(self, binaries: pathlib.Path, within: pathlib.Path) -> None:
+        super().__init__(within, "floor")
+        self.program = binaries / "floor_server"
+        self.port = free_ports(1)[0]
+
+    def start(self) -> None:
+        self.spawn(self.program, str(self.port))
+        wait_for(self.answers, "floor_server answers")
+
+    def answers(self) -> bool:
+        self.expect_running()
+        try:
+            return ask_redis(self.port, "GET", "any") == "0"
+        except OSError:
+            return False
+
+    def redis_port(self) -> int:
+        return self.port
+
+
 def ask_redis(port, *words):
     """Sends one command to a Redis port. Returns the answer: a string, an integer, or None for nil.
     """

@@ -26,7 +26,7 @@ import time
 import harness  # noqa: F401
 import bench_loads as loads
 import bench_overload
-from bench_systems import Etcd, Redis, Tally
+from bench_systems import Etcd, Floor, Redis, Tally
 from bench_table import Goal, number, spread, table
 from cluster import Failure, expect
 
@@ -40,6 +40,7 @@ GET_CONNECTIONS = 64
 NATIVE = {1: (1, 1), 64: (4, 16), 256: (4, 64)}
 
 TALLY, FOLLOWER, REDIS, ETCD = "tally x3", "tally follower", "redis x1", "etcd x3"
+FLOOR = "floor, 2 syncs"
 # Redis with two replicas gets the loads with these numbers of connections.
 REPLICATED, WAITING = "redis x3, WAIT 1", (1, 64)
 
@@ -64,7 +65,8 @@ def put(outstanding):
 
 
 def order():
-    rows = [(incr(*level), system) for level in LEVELS for system in (TALLY, REDIS, REPLICATED)]
+    rows = [(incr(*level), system) for level in LEVELS
+            for system in (TALLY, REDIS, FLOOR, REPLICATED)]
     rows += [(MULTI, system) for system in (TALLY, REDIS)]
     rows += [(GET, system) for system in (TALLY, FOLLOWER, REDIS)]
     rows += [(native(outstanding), TALLY) for outstanding in NATIVE]
@@ -97,11 +99,14 @@ def goals():
     """Returns the goals of the benchmark, and the figures that are shown without a goal."""
     found = []
     least = {(64, 1): 0.8, (256, 1): 0.85, (16, 16): 0.8}
+    of_floor = {(1, 1): 0.75, (64, 1): 0.9}
     most_cpu = {(64, 1): 13, (256, 1): 13, (16, 16): 5.5}
     for level in LEVELS:
         row = (incr(*level), TALLY)
         bound = (">=", least[level]) if level in least else ()
         found.append(Goal(row, ratio(row, (incr(*level), REDIS)), "x redis", *bound))
+        bound = (">=", of_floor[level]) if level in of_floor else ()
+        found.append(Goal(row, ratio(row, (incr(*level), FLOOR)), "x floor", *bound))
         found.append(Goal(row, ratio(row, (incr(*level), REPLICATED)), "x redis x3"))
         if level in most_cpu:
             found.append(cpu(row, most_cpu[level]))
@@ -160,8 +165,10 @@ class Bench:
             tally = stack.enter_context(Tally(self.binaries, self.home, redis=bool(self.has_redis)))
             if self.has_redis:
                 redis = stack.enter_context(Redis(self.home))
+                floor = stack.enter_context(Floor(self.binaries, self.home))
+                systems = [(REDIS, redis), (TALLY, tally), (FLOOR, floor)]
                 for level in LEVELS:
-                    for name, system in self.turned([(TALLY, tally), (REDIS, redis)]):
+                    for name, system in self.turned(systems):
                         self.take_redis(incr(*level), name, system, system.redis_port(),
                                         self.redis_loads[level])
                 for name, system in self.turned([(TALLY, tally), (REDIS, redis)]):
@@ -263,6 +270,7 @@ class Bench:
             lines.append(f"redis: {version('redis-server')}, --appendonly yes --appendfsync always "
                          "--save ''; it does not tell its syncs; with 16 each in a pipeline the "
                          "latency is that of all 16")
+            lines.append("floor: one process that only answers after two syncs at the same time")
         if self.has_etcd:
             lines.append(f"etcd: {version('etcd')}, asked at its leader over gRPC, by 1 or 4 "
                          "connections")
