@@ -375,6 +375,10 @@ void Machine::set_addresses(uint32_t number, const os::Addresses::Attachments& a
 
 void Machine::jump_wall_clock(Duration by) { kernel_->clock->wall_offset_ns += by.count(); }
 void Machine::set_seed(uint64_t seed) { kernel_->options.seed = seed; }
+void Machine::stop_after_solo() { kernel_->scheduler.stop_after_solo(); }
+std::optional<uint64_t> Machine::solo_call_count() const {
+  return kernel_->scheduler.solo_call_count();
+}
 uint64_t Machine::digest() const { return kernel_->digest; }
 uint64_t Machine::call_count() const { return kernel_->call_count; }
 

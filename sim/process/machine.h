@@ -146,6 +146,11 @@ class Machine {
   // begin anew after a power loss.
   void jump_wall_clock(Duration by);
   void set_seed(uint64_t seed);
+  // The machine's solo lasts until its first thread waits, binds a socket, or starts a thread or a
+  // process. After this call, run() returns at that point.
+  void stop_after_solo();
+  // Returns nullopt during the solo.
+  std::optional<uint64_t> solo_call_count() const;
 
   // A hash of all calls so far, with their times, their results and the bytes that they have sent.
   uint64_t digest() const;

@@ -13,6 +13,7 @@
 #include "sim/programs/machines/program.h"
 #include "sim/programs/nodes/nodes.h"
 #include "sim/world/cluster.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 
@@ -75,7 +76,10 @@ class ProcessCluster final : public Cluster {
   void on_deadline();
   FailureText complaints() const;
   VirtualTime settled_at() const;
+  bool boots_servers() const { return has_stages(run_.spec.params) && !is_lone_test(run_.spec); }
+  void schedule_faults();
   void begin_stage(uint64_t stage);
+  void end_solo();
   void take_own_seed();
   void set_noise(const Params& params);
   void begin_clients();
@@ -109,6 +113,7 @@ class ProcessCluster final : public Cluster {
   std::unique_ptr<ProgramClients> clients_;
   ReplicaTurns turns_{programs_, history_};
   bool has_turn_ = false;
+  bool awaits_end_of_solo_ = false;
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};
   VirtualTime deadline_{};             // of the phase

@@ -16,15 +16,15 @@ namespace tally::sim {
 constexpr Duration kHarnessBootMax = std::chrono::minutes(10);
 
 void ProcessCluster::start() {
-  if (has_stages(run_.spec.params)) set_noise(run_.spec.subject.planner->calm());
-  if (programs_.setup.has_first_start() || has_stages(run_.spec.params) ||
+  if (boots_servers()) set_noise(run_.spec.subject.planner->calm());
+  if (programs_.setup.has_first_start() || boots_servers() ||
       run_.spec.params.workload().bulk_writes() > 0) {
     enter(Phase::kPrepare);
     after_event();
     return power_on();
   }
   // A fault at time 0 takes effect before any node runs.
-  run_.faults.schedule();
+  schedule_faults();
   power_on();
   begin_clients();
 }
@@ -42,6 +42,10 @@ void ProcessCluster::after_event() {
   write_cores_if_due();
   if (phase_ <= Phase::kComeUp) release_services();
   if (awaits_health_checks_) on_deadline();
+  if (awaits_end_of_solo_ && nodes_.test->program().machine().solo_call_count()) {
+    awaits_end_of_solo_ = false;
+    run_.hosts.queue.push(programs_.now(), EventKind::kStage, 0);
+  }
   // The node that was to miss the load may be the only primary.
   if (phase_ == Phase::kClients && clients_->is_load_stuck()) run_.faults.bring_back();
   while (is_complete()) {
@@ -91,7 +95,7 @@ VirtualTime ProcessCluster::settled_at() const {
     const bool is_harness = !setup.test && (programs_.sdk.is_used || !setup.templates.empty());
     return entered_at_ + (is_harness ? kHarnessBootMax : setup.starts_within);
   }
-  if (!has_stages(run_.spec.params) || setup.shows_readiness() || programs_.sdk.is_setup_complete)
+  if (!boots_servers() || setup.shows_readiness() || programs_.sdk.is_setup_complete)
     return entered_at_;
   const bool waits = programs_.sdk.is_used && !setup.has_given_start_time;
   return entered_at_ + setup.starts_within + (waits ? setup.recovers_within : ms(0));
@@ -153,7 +157,7 @@ void ProcessCluster::enter(Phase phase) {
       break;
     case Phase::kClients:
       deadline_ = now;
-      if (!has_stages(run_.spec.params) && run_.spec.params.workload().bulk_writes() == 0) break;
+      if (!boots_servers() && run_.spec.params.workload().bulk_writes() == 0) break;
       if (!programs_.sdk.is_setup_complete &&
           now - last_entered_at >= setup.starts_within + setup.recovers_within) {
         findings_.remark(setup.has_project()
@@ -170,14 +174,14 @@ void ProcessCluster::enter(Phase phase) {
       programs_.is_booting = false;
       if (clients_->is_prepared()) return;
       deadline_ = VirtualTime::max();  // the command has its own
-      if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
+      if (boots_servers()) return run_.hosts.queue.push(now, EventKind::kStage, 0);
       return clients_->prepare();
     case Phase::kTest:
       run_.narrator.write_main_line(now, {Who::kPhase},
                                     "the cluster is ready; faults and operations count from here");
       deadline_ = VirtualTime::max();
-      if (has_stages(run_.spec.params)) return run_.hosts.queue.push(now, EventKind::kStage, 0);
-      run_.faults.schedule();
+      if (boots_servers()) return run_.hosts.queue.push(now, EventKind::kStage, 0);
+      schedule_faults();
       return begin_clients();
     case Phase::kActions: heal(); break;
     case Phase::kTurn: return begin_turn();
@@ -209,6 +213,19 @@ bool ProcessCluster::is_warming_up() const {
          programs_.plan_delay < 2 * setup.recovers_within;
 }
 
+void ProcessCluster::schedule_faults() {
+  if (!has_stages(run_.spec.params)) return run_.faults.schedule();
+  run_.faults.schedule_some(programs_.now(), sets_wall_clock);
+  awaits_end_of_solo_ = true;
+}
+
+void ProcessCluster::end_solo() {
+  nodes_.test->end_boot();
+  run_.faults.schedule_some(programs_.test_begin, std::not_fn(sets_wall_clock));
+  deadline_ = std::max(programs_.now(), programs_.test_begin + ms(run_.spec.params.duration_ms()));
+  run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
+}
+
 // The run may have become another one just before, so all that is planned is read only here.
 void ProcessCluster::begin_stage(uint64_t stage) {
   if (phase_ == Phase::kFirstCommand) {
@@ -217,6 +234,7 @@ void ProcessCluster::begin_stage(uint64_t stage) {
     return clients_->prepare();
   }
   if (phase_ != Phase::kTest) return;
+  if (is_lone_test(run_.spec)) return end_solo();
   const Params& params = run_.spec.params;
   if (stage == 1 && nodes_.test == nullptr && is_warming_up()) {
     const Duration pause = ms(std::max<int64_t>(1, stage_ms(params) / 4));

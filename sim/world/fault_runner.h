@@ -52,6 +52,8 @@ class FaultRunner {
   void schedule(bool in_first_start = false);
   // The same for the faults of one stage, whose times count from `origin`.
   void schedule_stage(VirtualTime origin, uint64_t stage);
+  // The same for the faults that are `chosen`. Those that are overdue begin now.
+  void schedule_some(VirtualTime origin, const std::function<bool(const Fault&)>& chosen);
   // Call this if the faults of later stages have changed.
   void on_new_plan() { fault_states_.resize(env_.plan.size()); }
   // The simulator calls begin() when a fault starts, and end() when it is over. If the fault

@@ -13,21 +13,24 @@
 namespace tally::sim {
 
 void FaultRunner::schedule(bool in_first_start) {
-  step_origin_ = env_.queue.now();
   steps_.begin_period();
-  for (size_t position = 0; position < env_.plan.size(); ++position) {
-    if (env_.plan[position].trigger().first_start() != in_first_start) continue;
-    schedule_fault(position, env_.queue.now());
-  }
+  schedule_some(env_.queue.now(),
+                [&](const Fault& one) { return one.trigger().first_start() == in_first_start; });
 }
 
 void FaultRunner::schedule_stage(VirtualTime origin, uint64_t stage) {
-  step_origin_ = origin;
   if (stage == 0) steps_.begin_period();
+  schedule_some(origin, [&](const Fault& one) {
+    return std::cmp_equal(earliest_ms(one) / stage_ms(env_.params), stage) &&
+           !one.trigger().first_start();
+  });
+}
+
+void FaultRunner::schedule_some(VirtualTime origin,
+                                const std::function<bool(const Fault&)>& chosen) {
+  step_origin_ = origin;
   for (size_t position = 0; position < env_.plan.size(); ++position) {
-    const Fault& fault = env_.plan[position];
-    const bool is_due = std::cmp_equal(earliest_ms(fault) / stage_ms(env_.params), stage);
-    if (is_due && !fault.trigger().first_start()) schedule_fault(position, origin);
+    if (chosen(env_.plan[position])) schedule_fault(position, origin);
   }
 }
 
@@ -36,7 +39,8 @@ void FaultRunner::schedule_fault(size_t position, VirtualTime origin) {
   FaultState& state = fault_states_[position];
   state.origin = origin;
   if (trigger.has_at_ms()) {
-    return env_.queue.push(origin + ms(trigger.at_ms()), EventKind::kFault, 0, position);
+    const VirtualTime at = std::max(env_.queue.now(), origin + ms(trigger.at_ms()));
+    return env_.queue.push(at, EventKind::kFault, 0, position);
   }
   state.armed = true;
   if (trigger.when().has_note()) {

@@ -111,6 +111,7 @@ struct RunSpec {
 struct TestRun {
   Duration length{0};  // if it hangs, until its last output
   uint64_t call_count = 0;
+  bool has_long_solo = false;  // so long that its seeds should share it (see stages.h)
   bool uses_loopback = false;
   bool is_cut_short = false;     // by a crash or a hang, so that later tests have not run
   std::set<std::string> failed;  // fingerprints, also those that a lack may explain

@@ -11,6 +11,18 @@ bool is_same(const google::protobuf::MessageLite& a, const google::protobuf::Mes
   return a.SerializeAsString() == b.SerializeAsString();
 }
 
+bool has_same_solo(const RunSpec& a, const RunSpec& b) {
+  const auto clocks_of = [](const RunSpec& spec) {
+    std::map<size_t, int64_t> by_position;
+    for (size_t i = 0; i < spec.plan.size(); ++i) {
+      if (sets_wall_clock(spec.plan[i])) by_position[i] = spec.plan[i].by_ms();
+    }
+    return by_position;
+  };
+  return clocks_of(a) == clocks_of(b) && a.spins == b.spins && a.lists_passes == b.lists_passes &&
+         a.takes_stacks == b.takes_stacks;
+}
+
 bool has_same_boot(const RunSpec& a, const RunSpec& b) {
   for (const RunSpec* spec : {&a, &b}) {
     const auto is_early = [](const Fault& fault) { return fault.trigger().first_start(); };
@@ -22,7 +34,7 @@ bool has_same_boot(const RunSpec& a, const RunSpec& b) {
   };
   return is_same(boot_params(a.params), boot_params(b.params)) &&
          has_harsh_boot(a.params) == has_harsh_boot(b.params) &&
-         std::ranges::equal(a.noise, b.noise, is_same);
+         std::ranges::equal(a.noise, b.noise, is_same) && (!is_lone_test(a) || has_same_solo(a, b));
 }
 
 Params params_of_every_stage(const RunSpec& spec) {
@@ -46,6 +58,11 @@ int64_t first_difference_ms(const std::vector<Item>& a, const std::vector<Item>&
 
 }  // namespace
 
+void set_calm_test(std::shared_ptr<const TestRun> calm, Subject& subject) {
+  if (calm && calm->has_long_solo) subject.seeds_per_boot = kSeedsPerBoot;
+  subject.calm_test = std::move(calm);
+}
+
 void take_test_params(const Params& from, Params& to) {
   const int64_t client_count = to.workload().clients();
   const int64_t bulk_writes = to.workload().bulk_writes();
@@ -62,8 +79,8 @@ void take_test_params(const Params& from, Params& to) {
 
 std::optional<uint64_t> last_common_stage(const RunSpec& a, const RunSpec& b) {
   if (!has_same_boot(a, b)) return std::nullopt;
-  if (a.seed != b.seed || a.redraw || b.redraw || a.takes_stacks != b.takes_stacks ||
-      a.operations.empty() != b.operations.empty() ||
+  if (is_lone_test(a) || a.seed != b.seed || a.redraw || b.redraw ||
+      a.takes_stacks != b.takes_stacks || a.operations.empty() != b.operations.empty() ||
       !is_same(params_of_every_stage(a), params_of_every_stage(b))) {
     return 0;
   }

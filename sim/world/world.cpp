@@ -119,6 +119,7 @@ void World::switch_to(const RunSpec& spec) {
   spec_.plan = spec.plan;
   spec_.operations = spec.operations;
   spec_.redraw = spec.redraw;
+  spec_.second_hold = spec.second_hold;
   spec_.record = spec.record;
   spec_.takes_stacks = spec.takes_stacks;
   spec_.sought_clause = spec.sought_clause;

@@ -192,5 +192,78 @@ class BootTest(ClusterTest):
         self.assertEqual(left, set())
 
 
+# Its imports are a long solo. It prints what it has drawn before and after its first thread.
+SOLO = """
+import argparse, os, sys, threading, time, unittest
+early, began = os.urandom(4).hex(), time.time()
+{before}
+done = []
+thread = threading.Thread(target=lambda: (time.sleep(0.001), done.append(1)))
+thread.start()
+{after}
+thread.join()
+print("drawn", early, os.urandom(4).hex(), int(began), int(time.time() - began))
+"""
+
+
+class SoloTest(ClusterTest):
+    def suite(self, before="", after=""):
+        self.write("test.py", SOLO.format(before=before, after=after))
+        return self.write("cluster.txtpb", """test: "suite"
+            nodes { count: 1 name: "suite" run: "/usr/bin/python3 -S {here}/test.py" }""")
+
+    def drawn(self, cluster, seed):
+        trace = self.sim("run", seed, "--cluster", cluster, "--trace", "text")
+        return trace.partition("| drawn ")[2].split()[:4]
+
+    def cause_of_failure(self, cluster, seeds):
+        return self.sim("sweep", "--cluster", cluster, "--seeds", seeds, "--jobs", 1,
+                        "--stop-at-first", "--shrink", "5m", "--out", "found", codes=(1,))
+
+    def test_a_copy_of_a_test_runs_as_its_original(self):
+        for before in "", "time.sleep(0.01)", "os.system('true')":
+            with self.subTest(before):
+                summary = self.check_sharing(self.suite(before), range(13, 21), codes=(0,))
+                self.assertNotIn("boots anew", str(summary["remarks"]))
+
+    def test_seeds_share_only_what_comes_before_the_first_thread(self):
+        cluster = self.suite()
+        first, second, own, other = (self.drawn(cluster, seed) for seed in (16, 31, 25, 32))
+        self.assertEqual([a == b for a, b in zip(first, second)][:3], [True, False, True])
+        self.assertEqual(len({one[0] for one in (first, own, other)}), 3)
+        self.assertEqual(len({one[2] for one in (first, own, other)}), 3)
+        # The clock is set before the test starts, and does not jump by days under it.
+        self.assertLess(max(int(one[3]) for one in (first, second, own, other)), 60)
+
+    def test_the_seeds_of_a_test_pay_for_one_boot(self):
+        cluster = self.suite("sum(range(20_000_000))")
+
+        def cpu_ns(*more):
+            return self.results("sweep", "--cluster", cluster, "--seeds", "16..24", "--jobs", 1,
+                                *more)[-1]["cpu_ns"]
+        self.assertLess(2 * cpu_ns(), cpu_ns("--set", "boot_seed=0"))
+
+    def test_a_short_solo_is_not_shared(self):
+        cluster = self.write("cluster.txtpb", """test: "suite"
+            nodes { count: 1 name: "suite" run: "sleep 0.1" }""")
+        self.assertRegex(self.sim("run", 17, "--cluster", cluster, "--parameters"),
+                         r"boot_seed\W+0\b")
+
+    def test_a_race_behind_a_boot_is_found(self):
+        cluster = self.suite("print('imported', flush=True)", "time.sleep(0.02); assert done")
+        story = self.cause_of_failure(cluster, "16..200")
+        self.assertRegex(story, r"(?s)\nSTORY .* runs .*\| imported\n.*\nRACE  ")
+        self.assertIn("boot_seed", next(self.folder.glob("found/story-*.txtpb")).read_text())
+
+    def test_random_numbers_of_a_boot_are_blamed(self):
+        cluster = self.suite(after="assert early[0] not in '0123'")
+        self.assertIn("\nRANDOM  ", self.cause_of_failure(cluster, "1..200"))
+
+    def test_a_busy_computer_still_meets_the_solo(self):
+        hasty = "for i in range(200): os.getppid()\nassert time.time() - began < 0.002"
+        self.sim("sweep", "--cluster", self.suite(hasty), "--seeds", "16..200", "--jobs", 1,
+                 "--stop-at-first", codes=(1,))
+
+
 if __name__ == "__main__":
     testing.main()

@@ -17,6 +17,7 @@
 #include "sim/explain/activity.h"
 #include "sim/explain/layout.h"
 #include "sim/replay/capsule.h"
+#include "sim/world/stages.h"
 
 namespace tally::tools {
 namespace {
@@ -221,23 +222,28 @@ Trial try_without_faults(const SweepOptions& options, const std::function<bool()
     };
     return runner.finish(spec);
   };
-  const auto run_once = [&] {
+  const auto run_alone = [&](const sim::RunSpec& one) {
     ChildRunner runner(kNoWallLimitNs);
-    runner.begin(spec, std::nullopt);
+    runner.begin(one, std::nullopt);
     return finish(runner);
   };
   Trial trial;
   ChildRunner copy(kNoWallLimitNs);
-  const bool are_side_by_side = options.jobs > 1;
+  const bool are_side_by_side = options.jobs > 1 && !sim::is_lone_test(spec);
   if (are_side_by_side) copy.begin(spec, 0);
-  sim::RunResult result = run_once();
+  sim::RunResult result = run_alone(spec);
   const sim::RunResult first = result;
   if (first.test) spec.spins = first.test->spins;
   if (!result.is_unsupported()) {
-    if (!are_side_by_side) copy.begin(spec, 0);
+    sim::RunSpec booted = spec;
+    const bool gets_boot = first.test && first.test->has_long_solo && !has_stages(spec.params);
+    if (gets_boot) booted.params.set_boot_seed(kCalmSeed);
+    const sim::RunResult original = gets_boot ? run_alone(booted) : first;
+    if (!are_side_by_side) copy.begin(booted, 0);
     const sim::RunResult copied = finish(copy);
-    if (!is_cut && (copied.digest != result.digest || fingerprint(copied) != fingerprint(result))) {
-      result = repeated_result(spec, result, [&](const sim::RunSpec&) { return run_once(); });
+    if (!is_cut &&
+        (copied.digest != original.digest || fingerprint(copied) != fingerprint(original))) {
+      result = repeated_result(spec, result, run_alone);
       trial.sharing_problem = "a copy of these programs does not run as they do";
     }
   }

@@ -25,6 +25,7 @@
 #include "sim/cli/runner/supervisor.h"
 #include "sim/explain/layout.h"
 #include "sim/replay/capsule.h"
+#include "sim/world/stages.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -152,7 +153,8 @@ std::string load_spec(const SubjectChoice& choice, const RunOptions& options, Lo
   const uint64_t seed = seed_of(options, loaded.scenario);
   const bool is_calm =
       options.scenario == kNoFaults && seed == kCalmSeed && options.assignments.empty();
-  if (loaded.subject.has_test && !is_calm) loaded.subject.calm_test = run_calm_test(loaded.subject);
+  if (loaded.subject.has_test && !is_calm)
+    sim::set_calm_test(run_calm_test(loaded.subject), loaded.subject);
   return spec_of(loaded, seed, options.assignments, spec);
 }
 

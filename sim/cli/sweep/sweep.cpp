@@ -38,6 +38,7 @@
 #include "sim/plan/page_mark.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/capsule.h"
+#include "sim/world/stages.h"
 #include "tally_commit.h"
 
 namespace tally::tools {
@@ -70,7 +71,7 @@ class Sweep {
       fmt::print(stderr, "{}", trial_.shown_failure);
       if (trial_.stops_sweep) return fail_with_trial();
     }
-    options_.subject.calm_test = trial_.calm_test;
+    sim::set_calm_test(trial_.calm_test, options_.subject);
     if (trial_.calm_test) record_.fail_without_faults = trial_.calm_test->failed;
     say(opening_text() +
         dropped_variables_row(options_.subject, trial_.calm_test.get(), trial_.has_passed));

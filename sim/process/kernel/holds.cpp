@@ -77,7 +77,11 @@ void Holds::forget_holds() {
 
 void Holds::read_ahead() const {
   if (!kernel_.options.on_hold) return;
-  for (const Tracee* task : racing_tasks()) {
+  std::vector<const Tracee*> tasks = racing_tasks();
+  // A test is copied just before it gets company.
+  if (kernel_.options.has_plain_order && kernel_.threads().size() == 1)
+    tasks = {kernel_.threads().front()->task.get()};
+  for (const Tracee* task : tasks) {
     for (const Module& module : modules_of(kernel_, *task)) module.binary->sites();
   }
 }

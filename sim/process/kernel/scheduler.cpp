@@ -45,6 +45,12 @@ bool is_polling(uint64_t call_number, int64_t result) {
   }
 }
 
+bool seeks_company(uint64_t call_number) {
+  constexpr uint64_t kNumbers[] = {SYS_clone, SYS_clone3, SYS_fork,
+                                   SYS_vfork, SYS_bind,   SYS_listen};
+  return std::ranges::count(kNumbers, call_number) > 0;
+}
+
 // Most seeds wake an idle machine only at ticks, like a kernel without high-resolution timers. Then
 // more timers expire together, and runtimes that nap for microseconds make far fewer calls.
 int64_t at_next_tick(const Kernel& kernel, int64_t ns) {
@@ -233,9 +239,18 @@ void Scheduler::take_turn(Thread& thread) {
   if (end == TurnEnd::kYield) thread.parked_until_ns = kernel_.now_ns() + next_yield_ns(thread);
   if (end == TurnEnd::kFault) deliver_fault(kernel_, thread);
   if (end != TurnEnd::kCall) return;
+  constexpr uint64_t kSoloCallsMax = 500'000;  // it may poll for ever
   thread.call_number = thread.task->registers.orig_rax;
   if (thread.call_number != SYS_sched_yield) thread.yield_count = thread.fruitless_count = 0;
   thread.spins_since_ns = 0;
+  if (!solo_call_count_ &&
+      (seeks_company(thread.call_number) || kernel_.call_count > kSoloCallsMax)) {
+    solo_call_count_ = kernel_.call_count;
+    if (stops_after_solo_) {
+      step_stop_ = {thread.tid, /*is_before_call=*/true};
+      return;
+    }
+  }
   may_take_step_ = kernel_.options.on_step && thread.process->command == 0;
   make_call(thread);
   if (calls_until_stall_ > 0 && --calls_until_stall_ == 0) stall(thread);
@@ -284,6 +299,7 @@ int64_t Scheduler::run(int64_t until_ns) {
     if (kernel_.options.checks_invariants) kernel_.check_invariants();
     if (look_) std::exchange(look_, nullptr)();
     if (kernel_.queues.ready().empty()) {
+      if (!solo_call_count_ && !kernel_.threads().empty()) solo_call_count_ = kernel_.call_count;
       if (std::exchange(waits_for_shared_lock_, false))
         next_ns = std::min(next_ns, kernel_.now_ns() + 2'000'000);
       if (watches_shared_files_) next_ns = std::min(next_ns, kernel_.now_ns() + 20'000'000);

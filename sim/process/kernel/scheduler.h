@@ -66,6 +66,10 @@ class Scheduler {
   void mix_threads(int64_t from_ns, uint64_t seed) { mixing_ = {from_ns, seed}; }
   void look_after_turn(std::function<void()> look) { look_ = std::move(look); }
 
+  // ---- The solo. See Machine.
+  void stop_after_solo() { stops_after_solo_ = true; }
+  std::optional<uint64_t> solo_call_count() const { return solo_call_count_; }
+
  private:
   int64_t find_ready_threads();
   void try_to_finish(Thread& thread);
@@ -101,6 +105,9 @@ class Scheduler {
   std::unordered_set<uint64_t> known_calls_;  // see Thread::call_key; a new call is progress
   uint64_t polling_call_count_ = 0;           // of all calls that were slowed down
   uint64_t spin_count_ = 0;                   // of all turns that ended in a spin
+
+  std::optional<uint64_t> solo_call_count_;
+  bool stops_after_solo_ = false;
 
   bool may_take_step_ = false;
   std::optional<StepStop> step_stop_;  // from where run() has returned until its next call

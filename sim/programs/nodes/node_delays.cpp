@@ -8,6 +8,7 @@
 #include "sim/plan/plan.h"
 #include "sim/programs/search/dealt_holds.h"
 #include "sim/programs/search/delay_plans.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -38,7 +39,10 @@ std::string where_text(const Stack& stack) {
 
 // It wakes no thread, and lasts through restarts.
 bool NodeDelays::begin(const Fault& fault) {
-  faults_[fault.id()] = {.from_ms = programs_.plan_ms(), .is_single = is_single_hold(fault)};
+  // It may have waited for the end of a test's boot.
+  const bool is_timed = is_lone_test(programs_.spec) && fault.trigger().has_at_ms();
+  faults_[fault.id()] = {.from_ms = is_timed ? fault.trigger().at_ms() : programs_.plan_ms(),
+                         .is_single = is_single_hold(fault)};
   if (fault.kind() == SLOW_LOOPBACK) {
     loopback_faults_.push_back(fault);
     apply_loopback_faults();

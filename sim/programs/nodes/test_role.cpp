@@ -13,6 +13,7 @@
 #include "sim/programs/search/delay_plans.h"
 #include "sim/programs/search/test_plans.h"
 #include "sim/world/fault_runner.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -56,6 +57,11 @@ std::vector<Stack> TestRole::stacks_at(VirtualTime at) const {
 // In an experiment, random numbers must not change with the order of threads.
 void TestRole::set_seed(uint64_t seed) {
   if (programs_.setup.server_count() > 0) ProcessHost::set_seed(seed);
+}
+
+void TestRole::end_boot() {
+  program_.machine().set_seed(machine_seed(programs_.spec.seed, number()));
+  begin_experiment();
 }
 
 void TestRole::begin_experiment() {
@@ -104,7 +110,8 @@ void TestRole::run_node() {
       programs_.say(number(), "was only load so far, and its next run decides",
                     TraceLine::kDecidingRun);
     launch(program_.launch().start);
-    begin_experiment();
+    const bool has_boot = is_lone_test(programs_.spec) && has_stages(programs_.spec.params);
+    has_boot ? program_.machine().stop_after_solo() : begin_experiment();
     program_.machine().close_input();
     return run_soon();
   }
@@ -135,6 +142,17 @@ VirtualTime TestRole::deadline() const {
          programs_.setup.recovers_within;
 }
 
+// The seeds of a boot have the same hash seeds, so a boot must be worth it: an interpreter's
+// imports are, and the work of a dynamic linker is not. Real time must not decide, so calls do.
+bool TestRole::has_long_solo() const {
+  constexpr uint64_t kCallsMin = 200;
+  const Machine& machine = program_.machine();
+  const uint64_t count = machine.solo_call_count().value_or(0);
+  return is_lone_test(programs_.spec) && !programs_.setup.has_first_start() &&
+         programs_.setup.client_count == 0 && count >= kCallsMin &&
+         3 * count >= machine.call_count();
+}
+
 VirtualTime TestRole::judge_if_over() {
   const Machine& machine = program_.machine();
   if (is_judged_ || !(machine.is_running() || machine.exit())) return VirtualTime::max();
@@ -142,6 +160,7 @@ VirtualTime TestRole::judge_if_over() {
     result_.length = (machine.exit() ? programs_.now() : attempt_->printed_at) - attempt_->began_at;
     result_.call_count = machine.call_count();
   }
+  result_.has_long_solo = has_long_solo();
   result_.uses_loopback = machine.loopback_count() > 0;
   if (!machine.exit() && programs_.now() < deadline()) {
     attempt_->prints_for_ever =

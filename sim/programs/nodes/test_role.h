@@ -29,6 +29,8 @@ class TestRole final : public ProcessHost {
   void set_seed(uint64_t seed) override;
   bool has_process() const override { return true; }
 
+  // For a test without servers: the run goes on with its own seed.
+  void end_boot();
   // True once it has ended, or has used up its time.
   bool is_judged() const { return is_judged_; }
   const TestRun& result() const { return result_; }
@@ -60,6 +62,7 @@ class TestRole final : public ProcessHost {
   // Call this each time that the program has run. Returns when it must be called at the latest.
   VirtualTime judge_if_over();
   VirtualTime deadline() const;
+  bool has_long_solo() const;
   TestVerdict verdict_of(const TestReport& report) const;
   void end_load();
   void judge(TestVerdict verdict);

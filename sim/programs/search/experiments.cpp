@@ -76,6 +76,12 @@ std::optional<VirtualTime> begin_of(const RunResult& result, const Fault& hold) 
   return std::nullopt;
 }
 
+// For a test without servers, whose boot has random numbers too.
+void reseed(RunSpec& spec, uint64_t seed) {
+  spec.seed = seed;
+  spec.params.set_boot_seed(0);
+}
+
 void leave_out(RunSpec& spec, const Fault& fault) {
   std::erase_if(spec.plan, [&](const Fault& one) { return one.id() == fault.id(); });
 }
@@ -87,7 +93,7 @@ bool matters_in_other_seeds(Shrinker& shrinker, const Variation& with, const Var
   const auto reseeded = [](const Variation& vary) {
     return [&vary](RunSpec& spec, uint64_t bits) {
       vary(spec, bits);
-      spec.seed = bits;
+      reseed(spec, bits);
     };
   };
   int with_count = 0;
@@ -239,7 +245,7 @@ Cause test_other_causes(Shrinker& shrinker) {
   if (plan.empty()) {
     Cause cause = compare(shrinker, Cause::kRandomNumbers, mix, [&](RunSpec& spec, uint64_t bits) {
       mix(spec, bits);
-      spec.seed = bits;
+      reseed(spec, bits);
     });
     if (cause.is_found() || !shrinker.best().subject.faults.contains(CLOCK_JUMP)) return cause;
     // The test may fail at the very time at which a machine starts.
@@ -271,7 +277,7 @@ Cause test_seeds_without_faults(Shrinker& shrinker) {
   for (int i = 0; i < run_count_for(shrinker) && candidates_left > 0; ++i) {
     RunSpec calm = before;
     calm.plan.clear();
-    calm.seed = static_cast<uint64_t>(i) + 1;
+    reseed(calm, static_cast<uint64_t>(i) + 1);
     if (!shrinker.accept(calm)) continue;
     if (Cause cause = test_other_causes(shrinker); cause.is_found()) return cause;
     --candidates_left;

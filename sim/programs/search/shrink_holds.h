@@ -2,12 +2,9 @@
 #pragma once
 
 #include "sim/shrink/shrinker.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
-
-inline bool is_lone_test(const RunSpec& spec) {
-  return spec.subject.has_test && spec.params.nodes() == 1;
-}
 
 // Replaces the fault of this kind that draws holds. Returns true if single holds are in its place.
 // REQUIRES: the shrinker's runs are recorded.

@@ -1,14 +1,18 @@
 #include "sim/programs/search/test_plans.h"
 
 #include <algorithm>
+#include <bit>
 
 #include "sim/plan/declared.h"
 #include "sim/plan/plan.h"
 #include "sim/programs/search/dealt_holds.h"
 #include "sim/world/run.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
+
+constexpr uint64_t kBusyPeriod = 5;
 
 void aim_at_servers(const ParamDrawer& drawer, const ClusterSetup& setup, Fault& fault) {
   if (fault.target_size() != 1 || !fault.target(0).has_node()) return;
@@ -74,17 +78,28 @@ void fit_delays(const ParamDrawer& drawer, const TestRun* calm, uint64_t seed, F
 // A machine starts at midnight. The test begins at any time of the next days instead, and in some
 // seeds so that a day ends under it, and with that an hour and a second. Delays would mostly move
 // the test past that moment, so some seeds have none.
-void set_wall_clock(uint64_t seed, const TestRun& calm, std::vector<Fault>& plan) {
+void set_wall_clock(uint64_t seed, const Params& params, const TestRun& calm,
+                    std::vector<Fault>& plan) {
   constexpr int64_t kDayMs = 86'400'000;
-  const ParamDrawer drawer(seed);
+  const ParamDrawer drawer(has_stages(params) ? static_cast<uint64_t>(params.boot_seed()) : seed);
   int64_t by_ms = drawer.between("clock.time", 2 * kDayMs, 10 * kDayMs);
-  const bool is_alone = seed % 10 == 0;
+  const bool is_alone = seed % 10 == 0 && !has_stages(params);
   if (is_alone || drawer.chance("clock.midnight", 10))
     by_ms -= by_ms % kDayMs +
              drawer.between("clock.early", 1, std::max<int64_t>(1, calm.length / ms(1)));
   if (is_alone) plan.clear();
   plan.push_back(wall_clock_fault(by_ms));
-  plan.back().set_id(std::ssize(plan));
+  // All seeds of a boot need it in the same place.
+  if (has_stages(params)) std::rotate(plan.begin(), plan.end() - 1, plan.end());
+  for (int64_t id = 0; Fault & fault : plan) fault.set_id(++id);
+}
+
+// The first seeds have smaller boots, so that even a short sweep has several. Every fifth seed has
+// none: its busy computer or its midnight must also meet what the test does alone.
+int64_t boot_seed_of_test(uint64_t seed) {
+  if (seed % kBusyPeriod == 0) return 0;
+  const auto small_count = static_cast<uint64_t>(std::bit_width(std::min(seed, kSeedsPerBoot - 1)));
+  return static_cast<int64_t>(small_count + seed / kSeedsPerBoot);
 }
 
 }  // namespace
@@ -120,6 +135,7 @@ void fit_to_test(const Subject& subject, const ClusterSetup& setup, Params& para
 void draw_lone_test(const Subject& subject, uint64_t seed, Params& params) {
   const ParamDrawer drawer(seed);
   Params::Faults& faults = *params.mutable_faults();
+  if (subject.seeds_per_boot > 1) params.set_boot_seed(boot_seed_of_test(seed));
   faults.set_interval_ms(1);  // 0 would switch all faults off
   const auto switch_on = [&](FaultKind kind) {
     if (!can_be_drawn(subject, params, kind)) return false;
@@ -128,7 +144,7 @@ void draw_lone_test(const Subject& subject, uint64_t seed, Params& params) {
   };
   const bool uses_loopback = subject.calm_test && subject.calm_test->uses_loopback;
   const bool has_threads = subject.calm_test && !subject.calm_test->passes.all.empty();
-  const bool is_busy = (seed % 5 == 0 || !has_threads) && switch_on(BUSY);
+  const bool is_busy = (seed % kBusyPeriod == 0 || !has_threads) && switch_on(BUSY);
   const bool is_slow =
       uses_loopback && drawer.chance("test.loopback", 30) && switch_on(SLOW_LOOPBACK);
   if (is_busy || (is_slow && drawer.chance("test.only_loopback", 50))) return;
@@ -151,7 +167,7 @@ void fit_to_test(const Subject& subject, uint64_t seed, const ClusterSetup& setu
   if (setup.test || !setup.templates.empty())
     begin_early(params, is_load ? 8 * subject.calm_test->length : Duration::max(), plan);
   if (setup.server_count() == 0 && subject.calm_test && setup.faults.contains(CLOCK_JUMP))
-    set_wall_clock(seed, *subject.calm_test, plan);
+    set_wall_clock(seed, params, *subject.calm_test, plan);
 }
 
 }  // namespace tally::sim

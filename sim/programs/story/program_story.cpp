@@ -79,14 +79,15 @@ void play_load_down(const std::vector<TraceLine>& lines, Who test,
 }
 
 std::vector<Interest> interests_of(const std::vector<TraceLine>& lines,
-                                   const std::function<bool(const TraceLine&)>& is_involved) {
+                                   const std::function<bool(const TraceLine&)>& is_involved,
+                                   bool has_servers) {
   constexpr int kRequestLinesMax = 16;
   constexpr size_t kEndingCount = 6;
   const bool has_few_requests = std::ranges::count_if(lines, is_request_line) <= kRequestLinesMax;
   const bool blames_requests = std::ranges::any_of(lines, is_involved);
   // Logs matter from the first fault on, or without one from the first request.
   const bool has_faults = std::ranges::any_of(lines, &TraceLine::is_fault);
-  bool is_calm = has_faults || blames_requests;
+  bool is_calm = has_servers && (has_faults || blames_requests);
   LogRater logs;
   std::vector<Interest> interests;
   for (const TraceLine& line : lines) {
@@ -256,12 +257,12 @@ void add_removals(const RunResult& result, std::vector<TraceLine> all, bool is_s
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
                                      const std::function<bool(const TraceLine&)>& is_involved,
                                      size_t count_max, const FailureText& verdict,
-                                     VirtualTime ready_at) {
+                                     std::optional<VirtualTime> ready_at) {
   std::ranges::stable_sort(
       lines, {}, [](const TraceLine& line) { return std::pair(line.event, !line.is_fault()); });
   if (count_max == 0) return lines;
-  std::vector<Interest> interests = interests_of(lines, is_involved);
-  if (ready_at > VirtualTime()) hide_boot(lines, ready_at, interests);
+  std::vector<Interest> interests = interests_of(lines, is_involved, ready_at.has_value());
+  if (ready_at > VirtualTime()) hide_boot(lines, *ready_at, interests);
   focus_on_quoted_error(lines, verdict, interests);
   weigh_faults(lines, interests);
   return short_lines(lines, most_interesting(interests, count_max));
@@ -288,8 +289,9 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
              line.who == Who::client(one.client);
     });
   };
+  const bool has_servers = !result.test || result.programs.size() > 1;
   lines = program_story(std::move(lines), is_involved, line_count_max, result.violation->message,
-                        VirtualTime(result.test_begin));
+                        has_servers ? std::optional(VirtualTime(result.test_begin)) : std::nullopt);
   if (line_count_max > 0) {
     drop_idle_phases(result.violation->oracle, story, lines);
     join_requests(result.requests, lines);

@@ -14,10 +14,11 @@ namespace tally::sim {
 // Returns up to about `count_max` of `lines` in fewer words, or all of them if that is 0. Each
 // fault stands before its effects. `is_involved` selects the requests that the violation is about.
 // An error that `verdict` quotes is always among the lines. The boot has ended at `ready_at`.
+// Without servers it is nullopt, because all that a test does before its first fault matters too.
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
                                      const std::function<bool(const TraceLine&)>& is_involved,
                                      size_t count_max, const FailureText& verdict = {},
-                                     VirtualTime ready_at = {});
+                                     std::optional<VirtualTime> ready_at = VirtualTime());
 
 // See Subject::outline.
 Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max);
