@@ -243,6 +243,17 @@ class SoloTest(ClusterTest):
                                 *more)[-1]["cpu_ns"]
         self.assertLess(2 * cpu_ns(), cpu_ns("--set", "boot_seed=0"))
 
+    def test_a_sweep_says_that_it_shares(self):
+        for flags, count in ((), 1), (("--set", "boot_seed=0"), 0):
+            said = self.sim("sweep", "--cluster", self.suite(), "--seeds", "1..2", *flags)
+            self.assertEqual(said.count("most seeds share the test's start"), count)
+
+    def test_polling_in_the_boot_gets_no_more_time(self):
+        cluster = self.suite("while int(began) % 86400 and not os.path.exists('never'): pass")
+        cluster.write_text(cluster.read_text() + " recovers_within_ms: 100")
+        said = self.sim("run", 16, "--cluster", cluster, codes=(1,))
+        self.assertRegex(said, r"still runs after \d,\d{3} ms")
+
     def test_a_short_solo_is_not_shared(self):
         cluster = self.write("cluster.txtpb", """test: "suite"
             nodes { count: 1 name: "suite" run: "sleep 0.1" }""")

@@ -125,7 +125,19 @@ class Sweep {
                                       : std::filesystem::path(source.file).filename().string(),
                        source.command ? "a test" : counted(trial_.activity.size(), "node"),
                        trial_.has_passed ? ", ok without faults" : "", text);
-    return sim::wrapped("", text);
+    return sim::wrapped("", text) + shared_start_row();
+  }
+
+  // A failure that needs some hash seed is then rarer than the count of seeds suggests.
+  std::string shared_start_row() const {
+    const auto is_about_boot = [](const std::string& one) { return one.starts_with("boot_seed"); };
+    if (!trial_.calm_test || !trial_.calm_test->has_long_solo || !options_.scenario.swarm() ||
+        options_.scenario.params().has_boot_seed() ||
+        std::ranges::any_of(options_.assignments, is_about_boot))
+      return {};
+    return labelled("note",
+                    "most seeds share the test's start and its hash seeds with others; "
+                    "--set boot_seed=0 gives each its own");
   }
 
   uint64_t elapsed_ns() const {

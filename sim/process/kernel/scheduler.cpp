@@ -239,12 +239,13 @@ void Scheduler::take_turn(Thread& thread) {
   if (end == TurnEnd::kYield) thread.parked_until_ns = kernel_.now_ns() + next_yield_ns(thread);
   if (end == TurnEnd::kFault) deliver_fault(kernel_, thread);
   if (end != TurnEnd::kCall) return;
-  constexpr uint64_t kSoloCallsMax = 500'000;  // it may poll for ever
   thread.call_number = thread.task->registers.orig_rax;
   if (thread.call_number != SYS_sched_yield) thread.yield_count = thread.fruitless_count = 0;
   thread.spins_since_ns = 0;
-  if (!solo_call_count_ &&
-      (seeks_company(thread.call_number) || kernel_.call_count > kSoloCallsMax)) {
+  // To poll is to wait, and a loop of other calls may have no end either.
+  constexpr uint64_t kSoloCallsMax = 500'000;
+  if (!solo_call_count_ && (seeks_company(thread.call_number) || polling_call_count_ > 0 ||
+                            kernel_.call_count > kSoloCallsMax)) {
     solo_call_count_ = kernel_.call_count;
     if (stops_after_solo_) {
       step_stop_ = {thread.tid, /*is_before_call=*/true};
