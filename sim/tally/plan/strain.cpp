@@ -142,4 +142,15 @@ Params with_strain(uint64_t seed, Params params) {
   return params;
 }
 
+void lighten_load(Params& params) {
+  // With half as many, 10,000 seeds miss the planted bug snapshot-drops-newer-log.
+  constexpr int64_t kOperationsMax = 200;
+  Params::Workload& workload = *params.mutable_workload();
+  // Whole servers spend their time on connections and timers.
+  if (workload.burst_ms() > 0 || is_server_level(params)) return;
+  const int64_t lanes = workload.clients() * workload.pipeline();
+  workload.set_think_us_max(
+      std::max(workload.think_us_max(), 2 * params.duration_ms() * 1000 * lanes / kOperationsMax));
+}
+
 }  // namespace tally::sim

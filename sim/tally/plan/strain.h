@@ -11,4 +11,8 @@ namespace tally::sim {
 // Returns the drawn parameters of a run of Tally, with strain for about one seed in five.
 Params with_strain(uint64_t seed, Params params);
 
+// Operations take much of a run's time, but bring no faults. So this lets clients think for so long
+// that they make about 200, unless they send bursts.
+void lighten_load(Params& params);
+
 }  // namespace tally::sim

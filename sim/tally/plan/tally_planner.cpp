@@ -214,6 +214,8 @@ class TallyPlanner final : public Planner {
         if (draws_lasting_faults(seed, asked, params))
           params = with_time_for_lasting_faults(params);
       }
+      // A few bugs need a long log.
+      if (!ParamDrawer(seed).chance("full_load", 5)) lighten_load(params);
     }
     if (!subject.has_counters(asked.params())) {
       params.set_groups(1);  // only counters can run beside other groups

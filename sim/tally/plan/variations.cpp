@@ -12,6 +12,7 @@
 #include "sim/plan/scenario_texts.h"
 #include "sim/plan/streams.h"
 #include "sim/plan/text_format.h"
+#include "sim/tally/plan/strain.h"
 
 namespace tally::sim {
 namespace {
@@ -36,6 +37,7 @@ enum class Aspect : uint64_t {
   kTime,
   kBatches,
   kClients,
+  kLoad,
 };
 
 class VariationDrawer {
@@ -246,7 +248,11 @@ Scenario draw_variation(uint64_t seed) {
   const std::string error =
       parse_text(texts[static_cast<size_t>(which)], "a scenario", UnknownFields::kRefused, read);
   CHECK(error.empty(), "{}", error);
-  return vary(read, seed);
+  Scenario variation = vary(read, seed);
+  // A scenario may need its load without saying so.
+  if (!read.params().workload().has_think_us_max() && drawer.between(Aspect::kLoad, 1, 100) > 20)
+    lighten_load(*variation.mutable_params());
+  return variation;
 }
 
 }  // namespace tally::sim
