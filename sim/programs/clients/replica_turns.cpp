@@ -80,7 +80,8 @@ std::vector<uint32_t> ReplicaTurns::choose_absent(std::optional<uint32_t> leader
     std::erase(nodes, *alone);
     return nodes;
   }
-  std::ranges::rotate(nodes, nodes.begin() + static_cast<ptrdiff_t>((turn_count_ - 1) % count));
+  const auto first = nodes.begin() + static_cast<ptrdiff_t>((turn_count_ - 1) % count);
+  std::rotate(nodes.begin(), first, nodes.end());
   std::ranges::stable_sort(nodes, {}, [&](uint32_t node) {
     return std::tuple(unread_.contains(node), node != leader, !serving_.contains(node));
   });
