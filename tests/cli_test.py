@@ -529,9 +529,10 @@ class CliTest(unittest.TestCase):
         self.assertEqual(ran.json()["violations"], 3)
 
     def test_sweep_stops_at_the_first_violation_when_told(self):
-        ran = Ran("sweep", "--seeds", "1..100000", "--stop-at-first", "--json", *HANGS)
-        self.assertEqual(ran.code, VIOLATION)
-        self.assertLess(ran.json()["seeds"], 5000)
+        for jobs in "1", "32":
+            ran = Ran("sweep", "--seeds", "1..100000", "--stop-at-first", "--jobs", jobs, "--json",
+                      *HANGS)
+            self.assertEqual((ran.code, ran.json()["seeds"]), (VIOLATION, 1))
 
     def test_sweep_stops_at_its_time_limit(self):
         ran = Ran("sweep", "--seeds", "1..9007199254740991", "--for", "1s", "--json", *HANGS)

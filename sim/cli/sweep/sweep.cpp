@@ -154,6 +154,7 @@ class Sweep {
   bool should_stop() const { return interrupted != 0 || has_stopped_early() || is_out_of_time(); }
 
   void add_result(const RunResult& result) {
+    if (has_stopped_early()) return;  // how far the workers have run ahead is chance
     ++record_.seed_count;
     ++(result.is_known() ? record_.known[result.violation->known_as]
                          : record_.verdicts[result.verdict]);
