@@ -136,7 +136,7 @@ class LibraryTest(unittest.TestCase):
                                  "--json").splitlines()[-1])
         self.assertEqual(summary["ok"], 300)
 
-    def find_mistake(self, name):
+    def find_mistake(self, name, *flags):
         """Builds the example with a mistake, and searches for a failing run. Shrinks and explains
         this run. Returns the violation, the scenario file, and the explanation.
         """
@@ -144,19 +144,22 @@ class LibraryTest(unittest.TestCase):
         run("patch", "-p1", "-i", patch, cwd=self.example)
         try:
             [locksim] = self.build("locksim")
-            lines = run(locksim, "sweep", "--seeds", "1..1000", "--stop-at-first", "--json", code=1)
+            lines = run(locksim, "sweep", "--seeds", "1..1000", "--stop-at-first", "--json",
+                        *flags, code=1)
             found = next(failure for failure in map(json.loads, lines.splitlines())
                          if failure.get("violation"))
             self.assertTrue(found["replay"].startswith("locksim run --seed "), found["replay"])
             scenario = self.home / f"{name}.txtpb"
-            run(locksim, "shrink", "--seed", found["seed"], "--out", scenario)
+            run(locksim, "shrink", "--seed", found["seed"], "--out", scenario, *flags)
             return (found["violation"], scenario.read_text(encoding="utf-8"),
                     run(locksim, "explain", scenario, code=1))
         finally:
             run("patch", "-R", "-p1", "-i", patch, cwd=self.example)
 
     def test_the_simulator_finds_a_snapshot_bug_that_needs_faults(self):
-        violation, scenario, explanation = self.find_mistake("lease-missing-in-snapshot")
+        # The leader keeps its whole log, or a slow follower would load a snapshot without a fault.
+        violation, scenario, explanation = self.find_mistake(
+            "lease-missing-in-snapshot", "--set", "raft.kept_log_bytes=100000000")
         self.assertIn("fault {", scenario)
         self.assertIn(violation["oracle"], explanation)
 
