@@ -120,6 +120,27 @@ TEST(Steps, TheTurnsCoverEachCrashPointOnce) {
               testing::AllOf(testing::SizeIs(100), testing::Each(testing::Pair(testing::_, 1))));
 }
 
+TEST(Steps, ACrashThatNamesItsStepUsesUpTheTurnOfThatStep) {
+  Fault named;
+  named.set_kind(KILL);
+  named.mutable_trigger()->mutable_when()->mutable_step()->set_name("write");
+  StepCounts counts;
+  const StepCounts::Passage passage = counts.pass(0, {StepType::kChange, "write"}, 0, false);
+  const auto picking_turn_count = [&] {
+    int count = 0;
+    for (uint64_t turn = 0; turn < kTurnCount; ++turn) {
+      Fault dealt;
+      dealt.set_kind(KILL);
+      deal_turn(turn, dealt);
+      count += counts.picks(dealt, passage) ? 1 : 0;
+    }
+    return count;
+  };
+  EXPECT_EQ(picking_turn_count(), 1);
+  counts.on_picked(named, passage);
+  EXPECT_EQ(picking_turn_count(), 0);
+}
+
 TEST(Steps, EachHostOfALargeClusterHasItsOwnLastLine) {
   StepCounts counts;
   const auto send = [&](uint32_t host) {

@@ -123,7 +123,8 @@ bool StepCounts::picks(const Fault& fault, const Passage& passage) const {
 }
 
 void StepCounts::on_picked(const Fault& fault, const Passage& passage) {
-  if (dealt_turn_of(fault)) steps_[passage.step].dealt_period = period_;
+  // Any crash counts, so that the run stays the same if its trigger names the step instead.
+  if (is_crash(fault)) steps_[passage.step].dealt_period = period_;
 }
 
 void StepCounts::count_fault(const Passage& passage, FaultKind kind) {
