@@ -7,6 +7,7 @@
 
 #include "sim/plan/plan.h"
 #include "sim/plan/risks.h"
+#include "sim/plan/step_faults.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/stages.h"
 
@@ -50,7 +51,11 @@ void FaultRunner::schedule_fault(size_t position, VirtualTime origin) {
     ++note_waiter_counts_[static_cast<size_t>(*state.note)];
   } else if (trigger.when().has_step()) {
     state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, trigger.when().step().count()));
-    step_waiters_.push_back(position);
+    // Dealt crashes ask last, because they take only the steps that no other crash has taken.
+    const auto is_dealt = [&](size_t one) { return dealt_turn_of(env_.plan[one]).has_value(); };
+    step_waiters_.insert(
+        is_dealt(position) ? step_waiters_.end() : std::ranges::find_if(step_waiters_, is_dealt),
+        position);
   } else {
     ++condition_waiter_count_;
   }

@@ -108,6 +108,14 @@ class StepsTest(ToyTest):
         self.assertEqual(missed.count("create") + missed.count("empty"), 0)
         self.assertGreaterEqual(missed.count("print"), len(words) - 1)
 
+    def test_no_dealt_crash_joins_one_that_names_its_step(self):
+        self.program()
+        dealt = "".join(at_step("KILL", f"pick: {-1 - turn}") for turn in range(16))
+        named = at_step("KILL", 'name: "write log.#"')
+        for plan in dealt, dealt + named:
+            self.assertEqual(len(re.findall(r"fault \d+: kill.* and 'write log.#'",
+                                            self.trace(plan))), 1)
+
     def test_merge_unites_the_steps(self):
         self.program(top='survives: KILL known: "no state"')
         parts = [self.summary("1..12", "--shard", f"{i}/2", "--out", "all") for i in (1, 2)]
