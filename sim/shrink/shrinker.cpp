@@ -75,10 +75,24 @@ RunRecord Shrinker::record_best() {
   return record;
 }
 
-// This gives the same run. With its picks, each change of the run would move the faults.
+// With its picks, each change of the run would move the faults. Named steps may give another run,
+// because picks take turns: one that met no step may now meet one. So those go if they must.
 void Shrinker::name_steps(const RunRecord& record) {
-  for (size_t i = 0; const Trigger& named : record.trigger())
-    *best_.plan[i++].mutable_trigger() = named;
+  const auto picks = [](const Fault& fault) { return fault.trigger().when().step().has_pick(); };
+  RunSpec named = best_;
+  for (size_t i = 0; const Trigger& trigger : record.trigger())
+    *named.plan[i++].mutable_trigger() = trigger;
+  if (std::ranges::count_if(named.plan, picks) == std::ranges::count_if(best_.plan, picks)) return;
+  const auto keep_if_it_fails = [&] {
+    named.record = true;
+    std::optional<RunResult> result = try_out(named);
+    named.record = false;
+    if (!result || !fails_alike(*result)) return false;
+    best_ = named;
+    best_result_ = *std::move(result);
+    return true;
+  };
+  if (!keep_if_it_fails() && std::erase_if(named.plan, picks) > 0) keep_if_it_fails();
 }
 
 void Shrinker::loosen_steps() {

@@ -239,6 +239,32 @@ TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
   EXPECT_EQ(result.without[1].outcome, "passes");
 }
 
+// The first fault picks the step "sync". The second meets no step, unless the first is named.
+TEST(Shrink, NamesAPickedStepOnlyIfTheRunStillFails) {
+  const auto picks = [](const Fault& fault) { return fault.trigger().when().step().has_pick(); };
+  for (const bool needs_pick : {false, true}) {
+    OneByOne hooks;
+    hooks.run_one = [&](const RunSpec& spec) {
+      const bool fails = picks(spec.plan[0]) || (!needs_pick && spec.plan.size() == 1);
+      RunResult made = report(fails ? "violation" : "ok", "things fall up");
+      for (const Fault& fault : spec.plan) *made.record.add_trigger() = fault.trigger();
+      StepSeen& step = *made.record.mutable_trigger(0)->mutable_when()->mutable_step();
+      step.clear_pick();
+      step.set_name("sync");
+      return made;
+    };
+    Shrinker shrinker(spec_of(R"(
+        fault { kind: KILL target { node: 1 } trigger { when { step { pick: 1 } } } }
+        fault { kind: KILL target { node: 2 } trigger { when { step { pick: 2 } } } })"),
+                      hooks);
+    bool has_begun = false;
+    hooks.out_of_time = [&] { return has_begun; };
+    const RunSpec best = shrinker.run("", [&] { has_begun = true; }).spec;
+    EXPECT_TRUE(hooks.run_one(best).violation);
+    EXPECT_EQ(picks(best.plan[0]), needs_pick);
+  }
+}
+
 TEST(Shrink, WritesAScenarioThatReadsBackAsTheSameRun) {
   OneByOne hooks;
   hooks.run_one = fake_run;
