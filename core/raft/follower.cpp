@@ -395,6 +395,7 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
     return;
   }
   note(NoteKind::snapshot_piece_received, from, request.piece + 1, request.id.piece_count);
+  out_->notes.back().snapshot_index = end;
   out_->snapshot_pieces.push_back(std::move(request));
 }
 

@@ -42,7 +42,7 @@ constexpr Duration kReconnectTime = ms(5000);
 
 }  // namespace
 
-LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshot_piece_max_(env.hosts.size()) {}
+LivenessPhase::LivenessPhase(const Env& env) : env_(env), snapshots_(env.hosts.size()) {}
 
 void LivenessPhase::begin(const std::vector<int64_t>& healed) {
   begun_at_ = env_.queue.now();
@@ -254,8 +254,7 @@ void LivenessPhase::on_note(const RaftHost& host, const Note& note) {
   }
   if (note.kind != NoteKind::snapshot_piece_received) return;
   // Receiving a piece of a snapshot counts as progress.
-  uint64_t& piece = snapshot_piece_max_[host.number()];
-  piece = std::max(piece, note.a);
+  snapshots_[host.number()].on_piece(note, progress_index_max_);
 }
 
 // Returns a number that grows while the nodes make progress. It counts the log entries that they
@@ -263,7 +262,7 @@ void LivenessPhase::on_note(const RaftHost& host, const Note& note) {
 uint64_t LivenessPhase::measure_progress() const {
   uint64_t done = 0;
   for (const uint32_t number : healed_) {
-    done += snapshot_piece_max_[number];
+    done += snapshots_[number].piece_count();
     if (!env_.hosts[number]->has_node()) continue;
     const NodeStatus node = env_.hosts[number]->status();
     // Do not count newly added entries as progress. Clients keep retrying, so the logs grow even

@@ -32,6 +32,7 @@
 #include "sim/plan/scenario.pb.h"
 #include "sim/raft/raft_cluster.h"
 #include "sim/raft/sim_clients.h"
+#include "sim/raft/snapshot_progress.h"
 #include "sim/world/event_queue.h"
 #include "sim/world/fault_runner.h"
 #include "sim/world/narrator.h"
@@ -161,9 +162,7 @@ class LivenessPhase {
   uint64_t progress_ = 0;
   // For each healed host: the fewest applied entries by which it was seen to be behind.
   std::map<uint32_t, uint64_t> gaps_;
-  // For each host, the highest-numbered snapshot piece that it has received. Receiving further
-  // pieces counts as progress, so that a long snapshot transfer does not fail the run.
-  std::vector<uint64_t> snapshot_piece_max_;
+  std::vector<SnapshotProgress> snapshots_;  // by host
   // The node that is expected to remain the leader, with its term and priority. Only a voter with a
   // higher priority may replace it.
   NodeId leader_;

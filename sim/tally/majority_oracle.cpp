@@ -46,8 +46,7 @@ void MajorityOracle::on_commit(const Entry& entry) {
 void MajorityOracle::on_note(const RaftHost& host, const Note& note) {
   if (!suspicion_ || note.kind != NoteKind::snapshot_piece_received) return;
   Watched& watched = suspicion_->hosts[host.number()];
-  if (note.a <= watched.snapshot_piece) return;
-  watched.snapshot_piece = note.a;
+  if (!watched.snapshots.on_piece(note, suspicion_->last_index)) return;
   watched.caught_up_at = run_.hosts.queue.now();
 }
 

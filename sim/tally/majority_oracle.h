@@ -13,6 +13,7 @@
 
 #include "core/note.h"
 #include "sim/raft/raft_cluster.h"
+#include "sim/raft/snapshot_progress.h"
 #include "sim/tally/answer_oracle.h"
 
 namespace tally::sim {
@@ -37,7 +38,7 @@ class MajorityOracle {
     uint64_t start_count = 0;
     HostSet linked = 0;  // the hosts, itself included, with which it has had working links
     LogIndex durable_index;
-    uint64_t snapshot_piece = 0;
+    SnapshotProgress snapshots = {};
     VirtualTime caught_up_at;  // when one of the last two has grown
   };
   struct Suspicion {
