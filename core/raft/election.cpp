@@ -37,6 +37,16 @@ Duration Raft::election_patience() const {
 void Raft::wait_for_winner() {
   const Duration least = election_patience();
   if (election_deadline_ < now_ + least) reset_election_deadline(least);
+  // This leaves two round trips for this node's own pre-vote. The end is as random as the deadline,
+  // or nodes that refuse each other would always split their votes.
+  if (least > config_.election_timeout_min) others_turn_ends_at_ = election_deadline_ + least / 2;
+}
+
+// Returns true if `candidate` must let the others go first. On slow links, nodes wait long after an
+// election, but a restart makes a node forget that. One that keeps crashing would so be the first
+// to ask each time, and would win all elections without ever committing.
+bool Raft::has_had_its_turn(NodeId candidate) const {
+  return now_ < others_turn_ends_at_ && std::ranges::count(tried_candidates_, candidate) > 0;
 }
 
 // Call this for news of the election in which this node has voted, even if it has given up. A late
@@ -144,7 +154,9 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
         request.last_log_index.value(), log_.last_index().value());
   }
   if (pre_vote) {
-    if (is_writing_vote()) return refuse(NoteKind::pre_vote_refused_voting, term().value(), 0);
+    if (is_writing_vote() || has_had_its_turn(from)) {
+      return refuse(NoteKind::pre_vote_refused_voting, term().value(), 0);
+    }
     // A granted pre-vote promises nothing: this node's term, vote and timers do not change. The
     // reply repeats the term of the request, so that the candidate knows which election it is for.
     note(NoteKind::pre_vote_granted, from, request.term.value());
@@ -162,6 +174,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
     note(NoteKind::vote_granted, from, term().value());
     set_hard_state(term(), from);
     awaits_winner_ = true;
+    if (std::ranges::count(tried_candidates_, from) == 0) tried_candidates_.push_back(from);
   }
   // This node has just voted for another candidate. If it was asking for pre-votes itself, it
   // stops, because it could otherwise become a rival of that candidate.

@@ -457,6 +457,7 @@ void Raft::advance_commit(LogIndex index) {
   if (index <= commit_index_) return;
   CHECK(index <= log_.last_index());
   commit_index_ = index;
+  tried_candidates_.clear();
   while (members_history_.size() > 1 && members_history_[1].index <= index) {
     members_history_.erase(members_history_.begin());
   }

@@ -560,6 +560,7 @@ class Raft {
   // ---- Elections, defined in election.cpp
   void start_pre_vote();
   bool is_writing_vote() const { return awaits_winner_ && durable_hard_state_ != hard_state_; }
+  bool has_had_its_turn(NodeId candidate) const;
   Duration election_patience() const;
   void wait_for_winner();
   void time_election();
@@ -702,6 +703,9 @@ class Raft {
   int quick_elections_left_ = 0;
   // True if this node has voted since it last knew a leader.
   bool awaits_winner_ = false;
+  // The nodes that have had its vote since the last commit. They get no pre-vote until that time.
+  std::vector<NodeId> tried_candidates_;
+  Time others_turn_ends_at_ = Time::min();
   // True if it has refused a candidate for its log since it last knew a leader, or campaigned.
   bool has_refused_older_log_ = false;
   // When this node's newest vote became durable, and so was sent.
