@@ -831,6 +831,19 @@ TEST_F(RaftPaper, AReadOfANewLeaderWaitsForItsNoop) {
   EXPECT_EQ(three.read_ready(read), LogIndex(3));
 }
 
+TEST_F(RaftPaper, FullFollowersGetTheNoopAgainIfItIsLost) {
+  campaign(three, 1);
+  three.deliver(1, 0);
+  three.deliver(0, 1);
+  ASSERT_EQ(three.role(1), Role::kLeader);
+  three.drop(1, 0);
+  for (const NodeNumber follower : {2u, 3u}) three.step(follower, {StorageFull{true}});
+  const uint64_t read = three.read(1);
+  three.run(3 * three.config().heartbeat_interval);
+  EXPECT_EQ(three.read_ready(read), LogIndex(1));
+  EXPECT_EQ(three.raft(1).commit_index(), LogIndex(1));
+}
+
 TEST_F(RaftPaper, APendingReadFailsWhenTheLeaderStepsDown) {
   three.elect(1);
   three.isolate(1);
