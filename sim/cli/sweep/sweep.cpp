@@ -263,7 +263,7 @@ class Sweep {
       left_s = std::min(left_s.value_or(to_limit), to_limit);
     }
     return fmt::format("{} of {} seeds, {:.{}f} per second, {} failed{}", done, total, rate,
-                       rate < 10 ? 1 : 0, record_.failed_count(),
+                       rate < 10 ? 1 : 0, record_.count(sim::RunResult::Verdict::kViolation),
                        left_s ? fmt::format(", {} s left", *left_s) : "");
   }
 
