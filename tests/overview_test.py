@@ -73,6 +73,19 @@ class Overview(unittest.TestCase):
         self.assertEqual(UNSTEADY.sub("", re.sub("\x1b\\[[\\d;]+m", "", text)),
                          UNSTEADY.sub("", self.output("run figure-8")))
 
+    def test_the_progress_of_a_sweep_does_not_count_vacuous_seeds_as_failed(self):
+        ours, theirs = pty.openpty()
+        command = "sweep --seeds 1..1000000 --jobs 1 --level node --set workload.clients=0"
+        with subprocess.Popen([BIN / "tallysim", *command.split()], cwd=self.folder,
+                              stdout=subprocess.DEVNULL, stderr=theirs) as sweep:
+            os.close(theirs)
+            shown = b""
+            while not (line := re.search(rb"[1-9]\d* of 1000000 seeds, .*? (\d+) failed", shown)):
+                shown += os.read(ours, 65536)
+            sweep.terminate()
+        os.close(ours)
+        self.assertEqual(line[1], b"0")
+
     def test_a_failing_run_marks_its_violation_in_the_lanes(self):
         for command in "run", "explain":
             self.assertRegex(self.output(f"{command} failure.txtpb", 1),

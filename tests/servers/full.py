@@ -139,8 +139,9 @@ class FullTest(ClusterTest):
         self.sim("sweep", "--seeds", "1..10", "--", "java", "Poll")
 
     def test_no_story_of_a_flaky_test_is_wrong(self):
+        # With two jobs, the native runs of one would take the time of the other's sweep.
         subprocess.run([TOP / "tools/flaky/measure.py", "--tallysim", BIN / "tallysim",
-                        "--seconds", "3", "--jobs", "2"], check=True)
+                        "--seconds", "6"], check=True)
 
     def test_tallyd_passes_its_whole_life(self):
         shutil.copytree(EXAMPLES / "tallyd", self.folder / "tallyd")
