@@ -1,6 +1,7 @@
 // Elections: how nodes ask for votes and grant them, and how a candidate becomes the leader (thesis
 // §3.4, §3.6.1, §4.2.3, §9.6).
 #include <algorithm>
+#include <span>
 
 #include "core/check.h"
 #include "core/raft/raft.h"
@@ -46,7 +47,12 @@ void Raft::wait_for_winner() {
 // election, but a restart makes a node forget that. One that keeps crashing would so be the first
 // to ask each time, and would win all elections without ever committing.
 bool Raft::has_had_its_turn(NodeId candidate) const {
-  return now_ < others_turn_ends_at_ && std::ranges::count(tried_candidates_, candidate) > 0;
+  if (now_ >= others_turn_ends_at_) return false;
+  // Only a minority waits. The nodes that were tried before these are the others now.
+  const size_t minority = tolerated_failures(std::max<size_t>(1, members().voter_count()));
+  const std::span waiting =
+      std::span(tried_candidates_).last(std::min(minority, tried_candidates_.size()));
+  return std::ranges::count(waiting, candidate) > 0;
 }
 
 // Call this for news of the election in which this node has voted, even if it has given up. A late
@@ -174,7 +180,8 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
     note(NoteKind::vote_granted, from, term().value());
     set_hard_state(term(), from);
     awaits_winner_ = true;
-    if (std::ranges::count(tried_candidates_, from) == 0) tried_candidates_.push_back(from);
+    std::erase(tried_candidates_, from);
+    tried_candidates_.push_back(from);
   }
   // This node has just voted for another candidate. If it was asking for pre-votes itself, it
   // stops, because it could otherwise become a rival of that candidate.

@@ -703,7 +703,7 @@ class Raft {
   int quick_elections_left_ = 0;
   // True if this node has voted since it last knew a leader.
   bool awaits_winner_ = false;
-  // The nodes that have had its vote since the last commit. They get no pre-vote until that time.
+  // The nodes that have had its vote since the last commit, newest last. See has_had_its_turn().
   std::vector<NodeId> tried_candidates_;
   Time others_turn_ends_at_ = Time::min();
   // True if it has refused a candidate for its log since it last knew a leader, or campaigned.
