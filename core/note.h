@@ -27,7 +27,7 @@
   X(pre_vote_refused_leader_alive, "pre-vote for n{p} refused: a leader was active recently")      \
   X(pre_vote_refused_stale_term,                                                                   \
     "pre-vote for n{p} refused: it asks for term {a}, but this node is already in term {b}")       \
-  X(pre_vote_refused_voting, "pre-vote for n{p} refused: the election of term {a} is not over")    \
+  X(pre_vote_refused_voting, "pre-vote for n{p} refused in term {a}: too soon after a vote")       \
   X(leader_doubted, "n{p} leads, but answers no requests: asks for pre-votes")                     \
   X(became_candidate, "has pre-votes from a quorum: campaigns in term {a}")                        \
   X(vote_granted, "vote for n{p} granted in term {a}")                                             \
