@@ -168,6 +168,13 @@ function(tally_precompile name)
   target_link_libraries(tally_${name}_headers PRIVATE tally_flags fmt::fmt ${arg_LIBRARIES})
   list(TRANSFORM arg_HEADERS REPLACE ".+" "<\\0>")
   target_precompile_headers(tally_${name}_headers PRIVATE ${arg_HEADERS})
+  # After a change of a macro or a comment, the preprocessor's output may be the same, so ccache
+  # would return the old precompiled header. In its depend mode it compares the files themselves.
+  # The namespace keeps it from finding what it has stored in another mode.
+  if(CMAKE_CXX_COMPILER_LAUNCHER)
+    set_property(TARGET tally_${name}_headers PROPERTY CXX_COMPILER_LAUNCHER
+      env CCACHE_DEPEND=1 CCACHE_NAMESPACE=tally_headers ${CMAKE_CXX_COMPILER_LAUNCHER})
+  endif()
 endfunction()
 
 function(tally_use_headers target name)
