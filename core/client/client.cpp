@@ -58,6 +58,7 @@ void Client::start(Time now, uint64_t operation_id, Operation operation) {
     return;
   }
   Request& request = add_operation(now, operation_id, std::move(operation));
+  if (is_opening_session_ && needs_session(request)) hurry_session(now);
   // Fast path: if no earlier request is due for a retry or a timeout, we can handle the new request
   // without looping over them all.
   if (now < next_wake_at_) {
@@ -424,15 +425,29 @@ void Client::maybe_open_session() {
   is_opening_session_ = wanted;
   sessions_full_ = false;
   if (!wanted) {
-    const auto opener = std::find_if(requests_.begin(), requests_.end(), [](const auto& request) {
-      return !request->finished && !request->operation;
-    });
-    (*opener)->finished = true;
+    session_request().finished = true;
     ++finished_count_;
     return;
   }
   add_request().times_out_at = kNever;
   next_wake_at_ = Time::min();
+}
+
+// REQUIRES: the client is opening its session, or has just stopped.
+Client::Request& Client::session_request() {
+  const auto found = std::find_if(requests_.begin(), requests_.end(), [](const auto& request) {
+    return !request->finished && !request->operation;
+  });
+  CHECK(found != requests_.end());
+  return **found;
+}
+
+// A new command gets an attempt at once, and short pauses at first. So must the request for its
+// session, or the command might time out in a pause that earlier commands have caused.
+void Client::hurry_session(Time now) {
+  Request& request = session_request();
+  request.forgotten_attempt_count = request.attempt_count - (request.in_flight ? 1 : 0);
+  if (!request.in_flight) schedule_retry(now, request, /*at_once=*/true);
 }
 
 void Client::send(Time now, Request& request, bool follows_previous) {
@@ -482,7 +497,8 @@ void Client::schedule_retry(Time now, Request& request, bool at_once) {
   if (at_once) return;
   // The waiting time doubles with each attempt. Otherwise, many clients that repeat their requests
   // at the same time could overload a cluster that has just elected its leader.
-  const uint64_t doublings = std::min<uint64_t>(request.attempt_count - 1, kBackoffDoublingsMax);
+  const uint64_t attempts = request.attempt_count - request.forgotten_attempt_count;
+  const uint64_t doublings = std::min<uint64_t>(attempts - 1, kBackoffDoublingsMax);
   const auto backoff = static_cast<uint64_t>(config_.backoff.count()) << doublings;
   const uint64_t bits = draw(config_.seed, 1, request.number, request.attempt_count);
   request.wake_at += Duration(static_cast<int64_t>(backoff / 2 + scale(bits, backoff)));

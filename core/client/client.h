@@ -249,6 +249,8 @@ class Client {
     // detect duplicates. 0 means not assigned yet.
     uint64_t sequence = 0;
     uint64_t attempt_count = 0;
+    // How many of these attempts no longer lengthen the pauses (see hurry_session()).
+    uint64_t forgotten_attempt_count = 0;
     // True while the newest attempt has no answer.
     bool in_flight = false;
     // The node that the newest attempt was sent to.
@@ -289,6 +291,8 @@ class Client {
   void retry_requests_to(Time now, NodeId node, bool maybe_arrived);
   void maybe_close_idle_session(Time now);
   void maybe_open_session();
+  Request& session_request();
+  void hurry_session(Time now);
   void send(Time now, Request& request, bool follows_previous = false);
   bool send_again(Time now, Request& request, bool follows_previous);
   void fail_commands_without_session(Reason reason, const ClientResponse& response);

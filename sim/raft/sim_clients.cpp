@@ -442,7 +442,6 @@ void SimClients::on_receive(uint32_t number, const Envelope& envelope) {
     probe_done_ = true;
   }
   service_.on_answer(number, response.reason);
-  if (response.reason == Reason::kSessionsFull) client.is_fresh = false;
   // Copy the session id first, because on_response() clears it if the session has expired.
   const SessionId session = client.client->session();
   client.client->on_response(now(), node_of(envelope.from), response);

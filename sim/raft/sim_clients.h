@@ -140,8 +140,8 @@ class SimClients {
     std::vector<Lane> lanes;
     bool retries = false;
     bool has_one_node = false;
-    // True if no operation was open at some time in the last round, and since then no request for a
-    // session was refused. Otherwise the client may be in a long pause before its next attempt.
+    // True if no operation was open at some time in the last round. Otherwise the client may still
+    // be busy with what the faults have left behind.
     bool is_fresh = false;
     // The newest request of an earlier session, if the client has had one.
     std::optional<ExecuteRequest> old_request;

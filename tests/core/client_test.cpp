@@ -358,6 +358,28 @@ TEST_F(ClientTest, OpenSessionIsRetriedUntilTimeoutIfTheTableIsFull) {
   expect_done(2, Outcome::kNotApplied, Reason::kTimedOut);
 }
 
+TEST_F(ClientTest, ANewCommandDoesNotWaitOutThePausesOfTheRequestForASession) {
+  execute(1);
+  for (int i = 0; i < 3; ++i) {
+    answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
+    advance_to_deadline(milliseconds(30) * (1 << i));
+  }
+  answer(take_send(), Outcome::kNotApplied, Reason::kBusy);
+  ASSERT_GE(client_->deadline(), now_ + milliseconds(80));
+  query(2);
+  answer(take_send(), Outcome::kOk);
+  EXPECT_TRUE(client_->sends().empty()) << "a read needs no session";
+
+  execute(3);
+  const Client::Send hurried = take_send();
+  execute(4);
+  EXPECT_TRUE(client_->sends().empty()) << "an attempt is under way";
+  answer(hurried, Outcome::kNotApplied, Reason::kNotLeader);
+  advance_to_deadline(milliseconds(30));
+  open_session();
+  EXPECT_EQ(client_->sends().size(), 3u);
+}
+
 // If a client lacks the permission to change counters, the node also refuses to open a session for
 // it. The client must then report its commands as failed, instead of asking for a session again and
 // again.
