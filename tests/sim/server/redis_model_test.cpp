@@ -101,6 +101,19 @@ TEST_F(RedisModelTest, AWrongArgumentFailsAloneAndAWrongCommandAbortsItsTransact
   expect("EXEC", "-EXECABORT~NOT_APPLIED", "*1 :2");
 }
 
+TEST_F(RedisModelTest, OnlyATransactionNearItsLimitMayBeRefusedAsTooLong) {
+  const std::string name = std::string(254, 'c');
+  model_ = RedisModel(name, /*has_passwords=*/false, "tally");
+  const std::string increment = "INCR " + name + "0";
+  expect("MULTI", "+OK");
+  for (int i = 0; i < 175; ++i) expect(increment, "+QUEUED", "-ERR~too~long");
+  for (int i = 175; i < 190; ++i) expect(increment, "+QUEUED");
+  expect(increment, "-ERR~too~long", "-NOPERM");
+  expect(increment, "+QUEUED", "-ERR~too~long");
+  expect("EXEC", "-EXECABORT~NOT_APPLIED", "*1 :1");
+  expect(increment, ":1", ":191");
+}
+
 TEST_F(RedisModelTest, AKeyKeepsItsFirstAnswer) {
   expect("TALLY.INCRBY c0 2 ONCE a", ":2");
   expect("TALLY.INCRBY c0 2 ONCE a FOR 30d", ":2", ":4");

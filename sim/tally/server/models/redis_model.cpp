@@ -13,6 +13,9 @@ namespace tally::sim {
 
 namespace {
 
+constexpr size_t kTransactionBytesMax = size_t{48} << 10;
+constexpr size_t kWordBytesMax = 8;
+
 bool is_client_name(std::string_view name) {
   return std::ranges::all_of(name, [](char c) { return c > ' ' && c <= '~'; });
 }
@@ -85,12 +88,25 @@ std::string RedisModel::expected_reply(const RedisRequest& request, const RespRe
       return "+OK";
     }
     if (rule->family != kCounter && verb != "PING" && verb != "ECHO") return refuse("-ERR");
-    transaction->queued.push_back(request);
-    return "+QUEUED";
+    return queue(request, reply);
   }
   if (rule->family == kFixed) return std::string(fixed_reply(request.words, cluster_));
   if (rule->family == kConnection) return use_connection(verb, request.words);
   return step(request, reply, facts.now_ms);
+}
+
+// The manual gives the size of a command only roughly. So a transaction may be refused as too long
+// once its words, with a few bytes for each, exceed the limit. No client here sends 4096 commands.
+std::string RedisModel::queue(const RedisRequest& request, const RespReply& reply) {
+  Transaction& transaction = *connection_.transaction;
+  for (const std::string& word : request.words)
+    transaction.bytes_max += word.size() + kWordBytesMax;
+  if (transaction.bytes_max > kTransactionBytesMax && reply.type == '-') {
+    transaction = Transaction();
+    return refuse("-ERR");
+  }
+  transaction.queued.push_back(request);
+  return "+QUEUED";
 }
 
 // Keeps the states that explain `reply`, and returns that. If none does, returns the other replies.

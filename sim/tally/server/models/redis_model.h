@@ -46,6 +46,7 @@ class RedisModel {
   struct Transaction {
     std::vector<RedisRequest> queued;
     bool has_failed = false;
+    size_t bytes_max = 0;  // the most that `queued` can count towards the limit
   };
   struct Connection {
     User user = User::kNobody;
@@ -60,6 +61,7 @@ class RedisModel {
   std::string expected_reply(const RedisRequest& request, const RespReply& reply,
                              const Facts& facts);
   std::string refuse(std::string_view error);
+  std::string queue(const RedisRequest& request, const RespReply& reply);
   std::string step(const RedisRequest& request, const RespReply& reply, int64_t now_ms);
   std::string execute_transaction(const RespReply& reply, const Facts& facts);
   std::string use_connection(std::string_view verb, Words words);
