@@ -23,6 +23,14 @@ int64_t log_write_us(const Params& params) {
          ((disk.confirm_syncs() ? 4 : 3) * call_us + 1000 * bytes / disk.bytes_per_ms());
 }
 
+// The time that nodes and clients give one round.
+int64_t patience_us(const Params& params) {
+  // An operation may have to find the leader, open a session, and try again.
+  const Params::Workload& workload = params.workload();
+  return std::min({1000 * params.raft().request_timeout_ms(), 1000 * workload.attempt_timeout_ms(),
+                   250 * workload.operation_timeout_ms()});
+}
+
 }  // namespace
 
 int64_t round_us(const Params& params) {
@@ -58,12 +66,10 @@ int64_t attempt_us_min(const Params& params) {
   return (params.server().tls() > 0 ? 5 : 3) * round_us(params);
 }
 
+bool outlasts_timeouts(const Params& params) { return round_us(params) > patience_us(params); }
+
 int64_t shortest_timeout_us(const Params& params) {
-  // An operation may have to find the leader, open a session, and try again.
-  const Params::Workload& workload = params.workload();
-  return std::min({1000 * params.raft().election_timeout_ms(),
-                   1000 * params.raft().request_timeout_ms(), 1000 * workload.attempt_timeout_ms(),
-                   250 * workload.operation_timeout_ms()});
+  return std::min(1000 * params.raft().election_timeout_ms(), patience_us(params));
 }
 
 bool has_bounded_files(const Params& params) {

@@ -23,6 +23,9 @@ int64_t outage_ms_max(const Params& params, int64_t outsider_count);
 // The time that a client must give one attempt, because it gives up its handshake with it.
 int64_t attempt_us_min(const Params& params);
 
+// Returns true if a node or a client may give up a request before one round is over.
+bool outlasts_timeouts(const Params& params);
+
 // The time that ordinary disks and links are measured by: the shortest timeout of a node or a
 // client.
 int64_t shortest_timeout_us(const Params& params);

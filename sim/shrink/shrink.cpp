@@ -8,6 +8,7 @@
 #include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
+#include "sim/plan/progress.h"
 #include "sim/shrink/shrink_cuts.h"
 #include "sim/shrink/shrink_list.h"
 #include "sim/shrink/shrink_numbers.h"
@@ -776,15 +777,23 @@ class UsualSteps {
                                          values.GetReflection()->GetInt64(values, &field));
       }
     };
-    const bool reset_all = accept_change([&](RunSpec& spec) {
+    const bool reset_all = accept_if_timeouts_fit([&](RunSpec& spec) {
       for (int i = 0; i < fields->field_count(); ++i) set_field(spec, *fields->field(i));
     });
     if (reset_all) return;
     // Setting all these parameters to their defaults at once made the failure disappear. So try the
     // default for one parameter at a time.
     for (int i = 0; i < fields->field_count(); ++i) {
-      accept_change([&](RunSpec& spec) { set_field(spec, *fields->field(i)); });
+      accept_if_timeouts_fit([&](RunSpec& spec) { set_field(spec, *fields->field(i)); });
     }
+  }
+
+  // Default timeouts on slow links or disks would make a run fail for a reason of their own.
+  bool accept_if_timeouts_fit(const Shrinker::Change& change) {
+    RunSpec candidate = best_;
+    change(candidate);
+    return (!outlasts_timeouts(candidate.params) || outlasts_timeouts(best_.params)) &&
+           accept(candidate);
   }
 
   // ---- Simplifying times

@@ -239,6 +239,31 @@ TEST(Shrink, KeepsOnlyWhatIsNeededToReproduceTheFailure) {
   EXPECT_EQ(result.without[1].outcome, "passes");
 }
 
+TEST(Shrink, KeepsTheTimeoutsThatSlowLinksNeed) {
+  OneByOne hooks;
+  // The bug needs slow links and a crash. Without time for a round trip, every run fails alike.
+  hooks.run_one = [](const RunSpec& spec) {
+    const int64_t latency_ms = spec.params.network().latency_us_max() / 1000;
+    const bool fails = (latency_ms >= 1000 && !spec.plan.empty()) ||
+                       spec.params.raft().request_timeout_ms() < 2 * latency_ms;
+    RunResult made = report(fails ? "violation" : "ok", "no progress");
+    for (size_t i = 0; i < spec.plan.size(); ++i) made.record.add_begun_ns(50'000'000);
+    return made;
+  };
+  const ShrinkResult result = shrink(spec_of(R"(
+      params {
+        raft { request_timeout_ms: 9000 heartbeat_ms: 7 }
+        network { latency_us_max: 1500000 }
+        workload { attempt_timeout_ms: 9000 operation_timeout_ms: 36000 }
+      }
+      fault { kind: CRASH trigger { at_ms: 50 } target { node: 1 } })"),
+                                     "", hooks);
+  EXPECT_EQ(result.spec.plan.size(), 1u);
+  EXPECT_EQ(result.spec.params.raft().request_timeout_ms(), 9000);
+  EXPECT_EQ(result.spec.params.workload().operation_timeout_ms(), 36000);
+  EXPECT_EQ(result.spec.params.raft().heartbeat_ms(), 20) << "other parameters are calm again";
+}
+
 // The first fault picks the step "sync". The second meets no step, unless the first is named.
 TEST(Shrink, NamesAPickedStepOnlyIfTheRunStillFails) {
   const auto picks = [](const Fault& fault) { return fault.trigger().when().step().has_pick(); };
