@@ -39,8 +39,9 @@ std::string cause_sentence(const Cause& cause, bool is_test) {
                  ? rates("with these delays", "without one of them")
                  : rates("with this delay", "without it");
     case Cause::kClock:
+      // Without its fault, the clock stays as it is. Many other times may fail too.
       return rates("with its wall clock set to " + time_of_day_text(cause.fault.by_ms()),
-                   "at other times");
+                   cause.fault.by_ms() != 0 ? "when it starts at midnight" : "at random times");
     case Cause::kNetwork:
       return rates("with loopback traffic up to " + delay_text(cause.fault.by_us()) + " late",
                    "without that");

@@ -175,8 +175,9 @@ class CauseTest(CompiledTest):
                       self.sim("run", "late.txtpb", "--", "./server", codes=(1,)))
 
     def test_the_clock_and_random_numbers_are_no_race(self):
-        for body, cause in ((SECOND, r"CLOCK  .* set to \d\d:\d\d:\d\d\.99\d UTC"),
-                            (RANDOM, r"RANDOM  the test fails in 40 of 40")):
+        clock = (r"CLOCK  .* set to \d\d:\d\d:\d\d\.99\d UTC"
+                 + ", and in 0 of 40 when it starts at midnight".replace(" ", r"\s+"))
+        for body, cause in ((SECOND, clock), (RANDOM, r"RANDOM  the test fails in 40 of 40")):
             output = self.told(body)
             self.assertRegex(output, cause)
             self.assertNotIn("stands still", output)

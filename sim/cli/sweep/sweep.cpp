@@ -136,8 +136,8 @@ class Sweep {
         std::ranges::any_of(options_.assignments, is_about_boot))
       return {};
     return labelled("note",
-                    "most seeds share the test's start and its hash seeds with others; "
-                    "--set boot_seed=0 gives each its own");
+                    "most seeds share the test's start with others, and so its hash seeds and "
+                    "random numbers; --set boot_seed=0 gives each its own");
   }
 
   uint64_t elapsed_ns() const {
