@@ -1,4 +1,4 @@
-// Tests how many operations the random runs of nodes have.
+// Tests how many operations and events the random runs of nodes may have.
 
 #include <gtest/gtest.h>
 
@@ -32,6 +32,18 @@ TEST(Load, MostRunsAreLightButSomeKeepTheirLoadAndTheirBursts) {
   EXPECT_GT(light_count, 800);
   EXPECT_GT(heavy_count, 50);
   EXPECT_GT(burst_count, 10);
+}
+
+// With slow disks and a lasting fault, a run takes hours, in which only its heartbeats are many.
+TEST(Load, TheLimitOnEventsGrowsWithTheWholeDuration) {
+  int long_count = 0;
+  for (uint64_t seed = 1; seed <= 2000; ++seed) {
+    RunSpec spec;
+    ASSERT_EQ(make_run_spec(swarm_scenario(), seed, {}, spec), "");
+    EXPECT_GE(spec.params.event_count_max(), 5 * spec.params.duration_ms()) << seed;
+    long_count += spec.params.duration_ms() > 1'000'000 ? 1 : 0;
+  }
+  EXPECT_GT(long_count, 0);
 }
 
 TEST(Load, AGivenThinkTimeStays) {

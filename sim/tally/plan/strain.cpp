@@ -53,10 +53,6 @@ void stretch_times(const ParamDrawer& drawer, Params& params) {
   const int64_t election_us = 1000 * raft.election_timeout_ms();
   const int64_t longer = 1 + round_us(params) / election_us;
   params.set_duration_ms(std::min<int64_t>(longer * params.duration_ms(), 10'000'000));
-  // Heartbeats and attempts to connect keep their pace, so a long run is not hung.
-  const int64_t idle_events_per_ms = std::max<int64_t>(5, params.nodes() * params.groups());
-  params.set_event_count_max(
-      std::max(params.event_count_max(), idle_events_per_ms * params.duration_ms()));
   if (longer > 1) raft.set_heartbeat_ms(raft.election_timeout_ms() / 3);
   raft.set_limits_ms(longer * raft.limits_ms());
   if (is_server_level(params)) {
