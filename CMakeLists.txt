@@ -6,7 +6,7 @@
 # Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
 # (docs/start/install.md).
 cmake_minimum_required(VERSION 3.25)
-project(tally VERSION 0.8.0 LANGUAGES CXX)
+project(tally VERSION 0.9.0 LANGUAGES CXX)
 include(GNUInstallDirs)
 
 set(CMAKE_CXX_STANDARD 20)

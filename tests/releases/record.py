@@ -287,7 +287,7 @@ def names_in_scenarios(programs, source):
             scenario.write(f"expect {{ {expectation} }}")
             scenario.flush()
             said = run(programs / "tallysim", "run", "--scenario", scenario.name, codes=(1, 2))
-        return said.stderr.partition("one of: ")[2].rstrip(")\n")
+        return said.stderr.partition("one of: ")[2].partition("). Write for")[0].rstrip(")\n")
     clauses = {oracle: choices(f'violation: "{oracle}" clause: "?"')
                for oracle in choices('violation: "?"').split(", ")}
     return {"notes": re.findall(r"(?m)^  X\((\w+),", (source / "core/note.h").read_text("utf-8")),

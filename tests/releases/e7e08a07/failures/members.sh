@@ -1,0 +1,3 @@
+[ -z "$1" ] || { echo panic: no peers; exit 2; }
+echo is up
+exec sleep 1000

@@ -1,0 +1,4 @@
+[ ! -e first ] || : >second
+: >first
+echo is up
+exec sleep 1000
