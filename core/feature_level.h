@@ -19,7 +19,9 @@ enum class FeatureLevel : uint64_t {
   k2 = 2,
   // The marks of transactions in commands for counters, and format 6 of the state.
   k3 = 3,
+  // Counters that are kept at 0 (core/counter/marks.h), and format 7 of the state.
+  k4 = 4,
 };
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::k3;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::k4;
 
 }  // namespace tally

@@ -73,6 +73,10 @@ class StateMachine {
   virtual FeatureLevel fallback_level_of(std::string_view command) const {
     return level_of(command);
   }
+  // Called when the group's level rises, and before a snapshot is loaded. Until then, it is k1.
+  virtual void set_feature_level(FeatureLevel /*level*/) {}
+  // Returns the part of `command` that a retry must repeat exactly.
+  virtual std::string_view essence_of(std::string_view command) const { return command; }
 
   // Returns how many records the state contains, for example how many counters. Nodes use this
   // number to limit how much memory clients can fill (see NodeConfig::record_count_max). A state

@@ -59,10 +59,6 @@ BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_
   state_->options_error = is_in_range
                               ? parse_cluster(state_->platform, state_->flags, state_->cluster)
                               : "the timeout must be between a millisecond and an hour";
-  state_->cluster.identity_options->warn = [warn = options.warn](const std::string& text) {
-    if (warn) return warn(text);
-    std::fputs(fmt::format("tally: warning: {}\n", text).c_str(), stderr);
-  };
 }
 
 BlockingClient::~BlockingClient() = default;

@@ -10,7 +10,6 @@
 #pragma once
 
 #include <chrono>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -31,10 +30,8 @@ struct ClientOptions {
   // The client gives up on a command or a query after this time, which can be up to an hour.
   std::chrono::milliseconds timeout = std::chrono::seconds(10);
   // The word that `tallyctl identity` prints. The client then talks to no other cluster. If it is
-  // empty, the client takes the cluster to which most answering nodes belong.
+  // empty, the client trusts only a cluster to which most addresses in `peers` belong.
   std::string identity = {};
-  // Gets a warning if these nodes are no majority of `peers`. By default, it goes to stderr.
-  std::function<void(const std::string&)> warn = {};
 };
 
 struct ClientResult {

@@ -80,6 +80,7 @@ class Dump {
  private:
   size_t next_record(size_t from) const;
   void dump_gap(size_t from, size_t to);
+  size_t dump_rest_of_slot(const Marker& marker);
   void check_file_end();
   void record(size_t at, const RecordView& record);
   std::string describe(size_t at, const RecordView& record);
@@ -104,6 +105,7 @@ class Dump {
   // A batch is a group of records that were written together, and its header says how long it is.
   // This is the offset at which the current batch ends.
   size_t batch_end_ = 0;
+  SegmentLayout layout_{bytes_.size()};
   uint64_t piece_count_ = 0;
   uint64_t hash_ = 0;
   // True: the record that ends a snapshot was found.
@@ -120,7 +122,9 @@ std::string Dump::run(size_t& problem_count) {
     size_t consumed = 0;
     if (read_record(bytes_.substr(at), view, consumed) == RecordStatus::kOk) {
       record(at, view);
-      at += consumed;
+      Marker marker;
+      const bool is_slot = to_marker(view, marker) && marker.position.offset == at;
+      at = is_slot ? dump_rest_of_slot(marker) : at + consumed;
       continue;
     }
     const size_t next = next_record(at + kRecordAlignment);
@@ -140,7 +144,7 @@ size_t Dump::next_record(size_t from) const {
     const auto type = static_cast<uint8_t>(head[kRecordTypeAt]);
     // Compute the checksum only where the bytes look like a record header. Computing it at every
     // offset could take quadratic time.
-    const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kMarker) &&
+    const bool plausible = type != 0 && type <= static_cast<uint8_t>(RecordType::kCopy) &&
                            head[kRecordTypeAt + 1] == 0 && head[kRecordTypeAt + 2] == 0 &&
                            head[kRecordTypeAt + 3] == 0;
     RecordView view;
@@ -172,6 +176,17 @@ void Dump::dump_gap(size_t from, size_t to) {
   if (used < bytes.size()) {
     out_ += fmt::format("{:>9}  {} zeros\n", from + used, bytes.size() - used);
   }
+}
+
+// Describes the copy behind `marker`, and returns where the slot ends. Other bytes in a slot are
+// the remains of earlier copies, and no problem.
+size_t Dump::dump_rest_of_slot(const Marker& marker) {
+  if (const std::string_view copy = copy_behind(marker, bytes_); !copy.empty()) {
+    out_ +=
+        fmt::format("{:>9}  copy of the batch at offset {}: {} bytes\n",
+                    marker.position.offset + kMarkerRecordBytes, marker.end_offset, copy.size());
+  }
+  return std::min<size_t>(layout_.slot_end(marker.position.offset), bytes_.size());
 }
 
 // If the end of the file is missing, adds a line to the output that reports this problem.
@@ -224,6 +239,7 @@ std::string Dump::describe(size_t at, const RecordView& record) {
   if (to_segment_header(record, segment)) return describe_segment(at, segment);
   if (to_batch_header(record, batch)) return describe_batch(at, batch);
   if (Marker marker; to_marker(record, marker)) return describe_marker(at, marker);
+  if (record.type == RecordType::kCopy) return "copy of a batch";
   if (to_hard_state(record, hard_state)) return "hard state: " + hard_state_text(hard_state);
   if (to_reset(record, base)) {
     return fmt::format("reset: the log continues after entry {} of term {}", base.index.value(),
@@ -246,6 +262,7 @@ std::string Dump::describe(size_t at, const RecordView& record) {
 std::string Dump::describe_segment(size_t at, const SegmentHeader& header) {
   const Identity& identity = header.identity;
   check_owner(identity);
+  if (at == 0) layout_ = SegmentLayout::of(bytes_, header);
   if (at == 0 && header.file_bytes > bytes_.size()) {
     flag_problem(fmt::format("the file was truncated: it had {} bytes and now has {}",
                              header.file_bytes, bytes_.size()));

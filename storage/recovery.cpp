@@ -122,6 +122,8 @@ class LogRecovery {
   bool report_invalid_slots(const SegmentFile& file, const SegmentLayout& layout);
 
   void read_file_start(const SegmentFile& file, uint64_t length);
+  std::vector<LogTail::RestoredBatch> read_segment(const SegmentFile& file);
+  SegmentLayout layout_of(const SegmentFile& file) const;
   void find_first_log_file();
   void skip_damaged_spare();
   bool skip_invalid_batches(uint64_t limit);
@@ -140,6 +142,7 @@ class LogRecovery {
   void apply_batch();
   bool read_own_record(LogPosition at, RecordView& record) const;
   void scan_sync_claims(SegmentFile& file, uint64_t from);
+  void report(std::string_view text);
   void report_torn_write(const SegmentFile& file, uint64_t offset, uint64_t bytes);
   static std::string missing_segment_text(const SegmentFile& file);
   bool mark_damaged(std::string_view file, uint64_t offset, std::string_view reason);
@@ -162,6 +165,8 @@ class LogRecovery {
   std::deque<LogTail::SegmentInfo> segments_;
   // The content of the file that is being read.
   std::string content_;
+  // The batches that have been replayed from their copies.
+  std::vector<LogTail::RestoredBatch> restored_;
   // Everything before this position has been replayed.
   LogPosition end_;
   // The newest entry that has been replayed.
@@ -246,7 +251,7 @@ void LogRecovery::for_each_stretch(LogIndex covered, const std::function<void(Re
       }
       end_ = {file.number, kSegmentRecordBytes};
     }
-    read_file_start(file, file.size);
+    read_segment(file);
     for (LogPosition at{file.number, kSegmentRecordBytes}; at.offset < content_.size();) {
       RecordView record;
       BatchHeader header;
@@ -313,7 +318,7 @@ void LogRecovery::prepare_repair(LogTail& tail) {
     if (file.has_valid_header) {
       track_newest_header({file.number, 0}, kSegmentRecordBytes, file.header.hard_state, 0);
     }
-    read_file_start(file, file.size);
+    read_segment(file);
     sync_claim_ = {};
     scan_sync_claims(file, 0);
   }
@@ -593,6 +598,34 @@ void LogRecovery::read_file_start(const SegmentFile& file, uint64_t length) {
   content_ = std::move(whole);
 }
 
+// REQUIRES: content_ holds the file.
+SegmentLayout LogRecovery::layout_of(const SegmentFile& file) const {
+  if (file.has_valid_header) return SegmentLayout::of(content_, file.header);
+  SegmentHeader guessed;
+  guessed.number = file.number;
+  guessed.identity = expected_;
+  guessed.file_bytes = file.size;
+  return SegmentLayout::of(content_, guessed);
+}
+
+// Reads the whole file into content_, and puts each whole copy in the place of its batch. Returns
+// the batches that this has changed.
+std::vector<LogTail::RestoredBatch> LogRecovery::read_segment(const SegmentFile& file) {
+  read_file_start(file, file.size);
+  const SegmentLayout layout = layout_of(file);
+  std::vector<LogTail::RestoredBatch> restored;
+  for (uint64_t slot = 0; slot < 2; ++slot) {
+    const std::optional<Marker> marker =
+        marker_at(content_, {file.number, layout.marker_offset(0, slot)}, expected_.directory_id);
+    if (!marker) continue;
+    const std::string_view copy = copy_behind(*marker, content_);
+    if (content_.compare(marker->end_offset, copy.size(), copy) == 0) continue;
+    restored.push_back({marker->end(), std::string(copy), looks_torn(marker->end_offset)});
+    content_.replace(marker->end_offset, copy.size(), restored.back().bytes);
+  }
+  return restored;
+}
+
 bool LogRecovery::replay_segment(size_t position) {
   const SegmentFile& file = files_[chain_[position]];
   const SegmentHeader& header = file.header;
@@ -610,7 +643,7 @@ bool LogRecovery::replay_segment(size_t position) {
                                     hard_state_text(result_.hard_state), describe(last_entry_)));
   }
   repairing_ = repairing_ || file.continues_repair;
-  read_file_start(file, file.size);
+  const std::vector<LogTail::RestoredBatch> restored = read_segment(file);
   end_ = {file.number, kSegmentRecordBytes};
   segments_.push_back({file.number, header.last.index});
 
@@ -641,6 +674,12 @@ bool LogRecovery::replay_segment(size_t position) {
       if (last) return true;  // check_tail() decides whether this is damage
       return mark_damaged(file.name, end_.offset,
                           fmt::format("{}; {} proves that it was synced", batch_error_, next_name));
+    }
+    for (const LogTail::RestoredBatch& each : restored) {
+      if (each.at != end_) continue;
+      restored_.push_back(each);
+      report(fmt::format("took the batch at {} offset {}, after index {}, from its copy", file.name,
+                         end_.offset, last_entry_.index.value()));
     }
     apply_batch();
     end_.offset += batch_bytes_;
@@ -858,12 +897,15 @@ void LogRecovery::scan_sync_claims(SegmentFile& file, uint64_t from) {
   }
 }
 
+void LogRecovery::report(std::string_view text) {
+  if (!result_.message.empty()) result_.message += "; ";
+  result_.message += text;
+}
+
 void LogRecovery::report_torn_write(const SegmentFile& file, uint64_t offset, uint64_t bytes) {
   result_.torn_bytes += bytes;
-  if (!result_.message.empty()) result_.message += "; ";
-  result_.message +=
-      fmt::format("discarded {} bytes of an unfinished write at {} offset {}, after index {}",
-                  bytes, file.name, offset, last_entry_.index.value());
+  report(fmt::format("discarded {} bytes of an unfinished write at {} offset {}, after index {}",
+                     bytes, file.name, offset, last_entry_.index.value()));
 }
 
 // Checks the bytes after the last complete write to the log. Returns false if they show that the
@@ -902,6 +944,14 @@ bool LogRecovery::check_tail(LogTail& tail) {
         fmt::format("this data is invalid, but {} offset {} proves that it was synced",
                     sync_claim_.file, sync_claim_.offset));
   }
+  for (LogTail::RestoredBatch& batch : restored_) {
+    // Only the last batch can be an unfinished write.
+    const bool is_last = batch.at.segment == end_.segment &&
+                         batch.at.offset + batch.bytes.size() == end_.offset &&
+                         sync_claim_.synced_up_to < end_;
+    tail.has_harmless_damage |= !is_last || !batch.looked_torn;
+    if (batch.at.segment == end_.segment) tail.restored.push_back(std::move(batch));
+  }
   constexpr std::string_view kNotTorn =
       "this data is invalid, and no unfinished write leaves such bytes";
   if (!is_torn_or_whole) return mark_damaged(segment_name(end_.segment), end_.offset, kNotTorn);
@@ -913,10 +963,9 @@ bool LogRecovery::check_tail(LogTail& tail) {
 // REQUIRES: content_ holds the file.
 bool LogRecovery::check_last_segment(SegmentFile& file, LogTail& tail) {
   scan_sync_claims(file, end_.offset);
-  const SegmentLayout layout(file.header.file_bytes);
+  const SegmentLayout layout = tail.layout = layout_of(file);
   const std::string_view rest = std::string_view(content_).substr(end_.offset);
   const bool has_batch = used_bytes(rest.substr(0, kBatchRecordBytes)) > 0;
-  tail.file_bytes = file.header.file_bytes;
   const uint64_t batches_end = end_.offset + (has_batch ? batch_bytes_at(end_.offset) : 0);
   // The slots are left out, because an invalid slot alone is neither damage nor a lost batch.
   const uint64_t rest_bytes =
@@ -947,9 +996,8 @@ bool LogRecovery::report_invalid_slots(const SegmentFile& file, const SegmentLay
     if (used_bytes(bytes) == 0 || read_record(bytes, record, consumed) == RecordStatus::kOk)
       continue;
     has_invalid = true;
-    if (!result_.message.empty()) result_.message += "; ";
-    result_.message += fmt::format("ignored an invalid marker at {} offset {}, after index {}",
-                                   file.name, at, last_entry_.index.value());
+    report(fmt::format("ignored an invalid marker at {} offset {}, after index {}", file.name, at,
+                       last_entry_.index.value()));
   }
   return has_invalid;
 }

@@ -5,7 +5,8 @@
 // How recovery recognises damage: batch headers and markers (storage/marker.h) say which part of
 // the log had been synced. If anything in this part is missing or invalid, the log is damaged. An
 // invalid batch after this part is cut off and reported if it looks like a write that a crash has
-// interrupted: one of its sectors is still blank. Otherwise, the log is damaged, too.
+// interrupted: one of its sectors is still blank. Otherwise, the log is damaged, too. But first,
+// the copies in the slots replace their batches, so a batch is invalid only if its copy is, too.
 //
 // Batch headers and markers also contain the node's term and vote. So recovery finds both in the
 // newest valid one, even if other parts of the log are damaged. If something after it is
@@ -24,6 +25,7 @@
 #include "core/env.h"
 #include "core/node/storage.h"
 #include "storage/log_format.h"
+#include "storage/marker.h"
 
 namespace tally {
 
@@ -40,8 +42,16 @@ struct LogTail {
   uint64_t end_batch = 0;
   // The segment with that batch. A torn write can leave a later one that has only its header.
   uint64_t end_batch_segment = 0;
-  // The size to which the file of `end` was filled with zeros.
-  uint64_t file_bytes = 0;
+  // The layout of the file of `end`.
+  SegmentLayout layout{0};
+  // The batches in that file of which only the copy is whole. They must be written again before
+  // anything else, because later writes replace their copies.
+  struct RestoredBatch {
+    LogPosition at;
+    std::string bytes;
+    bool looked_torn = false;
+  };
+  std::vector<RestoredBatch> restored;
   // How many bytes the current log file may hold before the node starts a new one. 0 means "start a
   // new file right away". Recovery uses 0 in these cases:
   // - There is no log file yet, or a new log replaces a damaged one.

@@ -109,7 +109,8 @@ Recovered Wal::recover(const Identity& expected, StorageClient* client) {
   snapshots_.start(identity_, client);
   end_ = tail.end;
   capacity_ = tail.capacity;
-  layout_ = SegmentLayout(tail.file_bytes);
+  layout_ = tail.layout;
+  restored_ = std::move(tail.restored);
   measure_room();
   return result;
 }
@@ -134,17 +135,23 @@ void Wal::write(const StorageWrite& write) {
   } else {
     encode(write);
   }
-  part_index_ = 0;
-  write_part();
+  step_index_ = 0;
+  begin_step();
 }
 
 // ---- Encoding ----
 
-// Encodes `write` as bytes, and splits them into parts_. Each part will be written to disk by a
-// separate call. Moves end_, the end of the log, past the last part.
+// Encodes `write` as bytes, and lists its disk calls in steps_. Moves end_, the end of the log,
+// past its last batch.
 void Wal::encode(const StorageWrite& write) {
   buffer_.clear();
-  parts_.clear();
+  slots_buffer_.clear();
+  steps_.clear();
+  for (const LogTail::RestoredBatch& batch : std::exchange(restored_, {})) {
+    buffer_ += batch.bytes;
+    plan_write(batch.at.offset, buffer_, buffer_.size() - batch.bytes.size());
+  }
+  if (!steps_.empty()) plan(kLogSync);
   size_t next = 0;
   do {
     next = encode_batch(write, next);
@@ -178,15 +185,11 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
     body_bytes += bytes;
   }
 
-  Part part;
-  part.begin = buffer_.size();
+  const size_t begin = buffer_.size();
   const LogPosition synced_up_to = end_;
   // A batch that does not fit into the current file begins a new one, which grows if it has to.
   const bool fits = end_.offset + kBatchRecordBytes + body_bytes + reserved <= capacity_;
   if (!fits) encode_segment_header();
-  part.at = {end_.segment, fits ? end_.offset : 0};
-  if (entry_count > 0) part.first_index = write.entries[first].index;
-  if (reset) part.first_index = reset->index;
 
   BatchHeader header;
   header.position = end_;
@@ -196,8 +199,7 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
   const bool continues_repair = !fits && repairing_ && !completes_repair;
   header.synced_up_to = continues_repair ? LogPosition{} : synced_up_to;
   header.body_bytes = body_bytes;
-  const bool is_lone_vote = with_hard_state && body_bytes == kHardStateRecordBytes &&
-                            has_written_ && !repairing_ &&
+  const bool is_lone_vote = with_hard_state && body_bytes == kHardStateRecordBytes && !repairing_ &&
                             is_later_vote(*write.hard_state, hard_state_);
   if (with_hard_state) hard_state_ = *write.hard_state;
   header.hard_state = hard_state_;
@@ -221,61 +223,69 @@ size_t Wal::encode_batch(const StorageWrite& write, size_t first) {
     append_entry_record(entry, buffer_);
     last_entry_ = {entry.index, entry.term, entry.log_time};
   }
-  part.bytes = buffer_.size() - part.begin;
-  CHECK(part.at.offset + part.bytes == end_.offset + kBatchRecordBytes + body_bytes);
+  const std::string_view bytes = std::string_view(buffer_).substr(begin);
+  const uint64_t offset = fits ? end_.offset : 0;
   end_.offset += kBatchRecordBytes + body_bytes;
-  // After a start, the bookmark may be missing, or a crash may have left it behind.
-  if (!fits || (first == 0 && !has_written_)) part.bookmark = last_batch_;
-  // A marker gets a sync of its own where the next sync would come too late:
-  // - A term or vote must survive any damage to its batch. Alone, it has a quicker way.
-  // - The first batch of a segment shares its block with the only proof of the previous segment's
-  //   end, whose last marker no sync covers.
-  // - Damage to a batch with a sector that is blank, or one bit away from it, looks like a tear.
-  part.is_confirmed =
-      config_.confirms_syncs || (with_hard_state && !is_lone_vote) || !fits ||
-      has_blank_sector(std::string_view(buffer_).substr(part.begin), part.at.offset, 1);
-  encode_marker(part);
-  if (is_lone_vote && !part.is_confirmed) encode_vote_markers(part);
-  parts_.push_back(part);
-  return last;
-}
+  CHECK(offset + bytes.size() == end_.offset && (end_.offset <= layout_.capacity() || !fits));
+  plan_write(offset, buffer_, begin);
 
-// Appends the marker for the current end of the log to buffer_. Markers take turns in the slots, so
-// that a write which garbles one leaves the other. A confirmed marker goes into both.
-void Wal::encode_marker(Part& part) {
-  CHECK(end_.offset <= layout_.capacity() || part.at.offset == 0);
-  const size_t begin = buffer_.size();
-  part.marker_offset = layout_.marker_offset(end_.offset, part.is_confirmed ? 0 : last_batch_ % 2);
-  CHECK(part.marker_offset >= end_.offset, "a marker would overwrite its batch");
-  Marker marker{.position = {end_.segment, part.marker_offset},
+  // After a start, the bookmark may be missing, or a crash may have left it behind.
+  const bool moves_bookmark = !fits || (first == 0 && !has_written_);
+  // A batch is confirmed where a copy is not enough:
+  // - A term or vote must be in both slots. Alone, it has a quicker way.
+  // - In a new segment, and after a start, the slots may lack markers.
+  const bool is_confirmed = config_.confirms_syncs || bytes.size() > layout_.copy_bytes_max() ||
+                            (with_hard_state && !is_lone_vote) || moves_bookmark;
+  Marker marker{.position = {},
                 .directory_id = identity_.directory_id,
                 .end_offset = end_.offset,
                 .hard_state = hard_state_,
                 .batch = last_batch_};
-  append_marker_record(marker, buffer_);
-  if (part.is_confirmed) {
-    marker.position.offset = layout_.marker_offset(end_.offset, 1);
-    buffer_.resize(begin + (marker.position.offset - part.marker_offset));
-    append_marker_record(marker, buffer_);
+  if (is_confirmed) {
+    plan(kLogSync);
+    plan_marker(marker, 0);
+    plan_marker(marker, 1);
+  } else {
+    // This marker claims no sync that is yet to come, so it can share the sync of the batch.
+    marker.end_offset = offset;
+    marker.batch = last_batch_ - 1;
+    const uint64_t slot = last_batch_ % 2;
+    plan_marker(marker, slot, bytes);
+    if (is_lone_vote) plan_marker(marker, 1 - slot);
   }
-  part.marker_bytes = buffer_.size() - begin;
+  plan(kLogSync);
+  if (moves_bookmark) {
+    // The batch is durable before the bookmark names it, or a crash would look like damage.
+    plan(kBookmarkWrite, last_batch_);
+    plan(kBookmarkSync);
+  }
+  steps_.back().ends_batch = true;
+  if (entry_count > 0) steps_.back().first_index = write.entries[first].index;
+  if (reset) steps_.back().first_index = reset->index;
+  return last;
 }
 
-// Appends markers for both slots that have the new term and vote, but name the batch before. They
-// claim no sync that is yet to come, so they can share the sync of the vote's batch.
-void Wal::encode_vote_markers(Part& part) {
-  const size_t begin = buffer_.size();
-  for (uint64_t slot = 0; slot < 2; ++slot) {
-    const uint64_t offset = layout_.marker_offset(end_.offset, slot);
-    buffer_.resize(begin + (offset - layout_.marker_offset(end_.offset, 0)));
-    append_marker_record({.position = {end_.segment, offset},
-                          .directory_id = identity_.directory_id,
-                          .end_offset = part.at.offset,
-                          .hard_state = hard_state_,
-                          .batch = last_batch_ - 1},
-                         buffer_);
-  }
-  part.vote_marker_bytes = buffer_.size() - begin;
+// Adds a step that writes the bytes of `source` from `begin` on to `offset` in the segment of end_.
+void Wal::plan_write(uint64_t offset, const std::string& source, size_t begin) {
+  steps_.push_back({.call = kLogWrite,
+                    .at = {end_.segment, offset},
+                    .source = &source,
+                    .begin = begin,
+                    .bytes = source.size() - begin});
+}
+
+// Each slot gets a write of its own, so that the copy in a slot goes only with its marker's sector.
+void Wal::plan_marker(Marker marker, uint64_t slot, std::string_view copy) {
+  marker.position = {end_.segment, layout_.marker_offset(end_.offset, slot)};
+  CHECK(marker.position.offset >= end_.offset, "a marker would overwrite its batch");
+  const size_t begin = slots_buffer_.size();
+  append_marker_record(marker, slots_buffer_);
+  if (!copy.empty()) append_copy_record(copy, slots_buffer_);
+  plan_write(marker.position.offset, slots_buffer_, begin);
+}
+
+void Wal::plan(Token call, uint64_t bookmark) {
+  steps_.push_back({.call = call, .at = end_, .bookmark = bookmark});
 }
 
 // Returns the snapshot's last entry if this write replaces the whole log with a snapshot. Returns
@@ -303,74 +313,41 @@ void Wal::encode_segment_header() {
   capacity_ = layout_.capacity();
 }
 
-// ---- Writing the log: each batch is written, synced and marked before the next one begins ----
+// ---- Writing the log: each disk call ends before the next one begins ----
 
-void Wal::write_part() {
+void Wal::begin_step() {
   CHECK(busy_ && failure_.empty() && !waits_for_room_);
-  const Part& part = parts_[part_index_];
-  if (part.at.segment != segments_.current_number()) {
-    if (!segments_.open_next(end_)) return;  // on_segment_done() will call write_part() again
-    CHECK(part.at.segment == segments_.current_number(),
-          "a write to segment {}, but segment {} is open", part.at.segment,
+  const Step& step = steps_[step_index_];
+  if (waits_for_segment()) {
+    if (!segments_.open_next(end_)) return;  // on_segment_done() will call begin_step() again
+    CHECK(!waits_for_segment(), "a write to segment {}, but segment {} is open", step.at.segment,
           segments_.current_number());
     measure_room();
   }
-  disk_.write(segments_.current_name(), part.at.offset,
-              std::as_bytes(std::span(buffer_.data() + part.begin, part.bytes)), kLogWrite);
+  switch (step.call) {
+    case kLogWrite:
+      return disk_.write(segments_.current_name(), step.at.offset,
+                         std::as_bytes(std::span(*step.source).subspan(step.begin, step.bytes)),
+                         kLogWrite);
+    case kLogSync: return disk_.sync(segments_.current_name(), kLogSync);
+    case kBookmarkWrite:
+      CHECK(step.bookmark > bookmark_);
+      if (bookmark_ == 0) return disk_.create(bookmark_name(step.bookmark), kBookmarkWrite);
+      return disk_.rename(bookmark_name(bookmark_), bookmark_name(step.bookmark), kBookmarkWrite);
+    case kBookmarkSync: return disk_.sync_directory(kBookmarkSync);
+    case kReportFailure: CHECK(false, "no step of a write");
+  }
 }
 
-// The marker is written before the batch is reported as durable. So even without its own sync, it
-// survives everything but a power loss.
-void Wal::write_marker() {
-  const Part& part = parts_[part_index_];
-  CHECK(part.at.segment == segments_.current_number());
-  CHECK(part.begin + part.bytes + part.marker_bytes <= buffer_.size());
-  const std::span marker(buffer_.data() + part.begin + part.bytes, part.marker_bytes);
-  disk_.write(segments_.current_name(), part.marker_offset, std::as_bytes(marker), kMarkerWrite);
-}
-
-// The batch is durable before the bookmark names it, or a crash would look like damage.
-void Wal::write_bookmark() {
-  const uint64_t batch = parts_[part_index_].bookmark;
-  CHECK(batch > bookmark_);
-  if (bookmark_ == 0) return disk_.create(bookmark_name(batch), kBookmarkWrite);
-  disk_.rename(bookmark_name(bookmark_), bookmark_name(batch), kBookmarkWrite);
-}
-
-void Wal::write_vote_markers() {
-  CHECK(parts_.size() == 1);
-  disk_.write(segments_.current_name(), layout_.marker_offset(end_.offset, 0),
-              std::as_bytes(std::span(buffer_).last(parts_[0].vote_marker_bytes)), kVoteWrite);
-}
-
-void Wal::on_log_done(Token token) {
-  CHECK(busy_ && part_index_ < parts_.size());
-  const Part& part = parts_[part_index_];
-  if (token == kLogWrite && part.vote_marker_bytes > 0) return write_vote_markers();
-  if (token == kVoteWrite) return disk_.sync(segments_.current_name(), kLogSync);
-  if (token == kLogWrite) return disk_.sync(segments_.current_name(), kLogSync);
-  if (token == kLogSync) return write_marker();
-  if (token == kMarkerWrite && part.is_confirmed) {
-    client_->on_storage_progress();
-    return disk_.sync(segments_.current_name(), kMarkerSync);
-  }
-  if (token == kBookmarkWrite) {
-    bookmark_ = part.bookmark;
-    return disk_.sync_directory(kBookmarkSync);
-  }
-  if (part.bookmark > bookmark_) {
-    client_->on_storage_progress();
-    return write_bookmark();
-  }
-  if (part.first_index) segments_.on_replaced(*part.first_index);
-  segments_.prepare_spare(end_);
-  ++part_index_;
-  if (part_index_ < parts_.size()) {
-    client_->on_storage_progress();
-    write_part();
-  } else {
-    finish(true);
-  }
+void Wal::on_step_done() {
+  CHECK(busy_ && step_index_ < steps_.size());
+  const Step& step = steps_[step_index_++];
+  if (step.call == kBookmarkWrite) bookmark_ = step.bookmark;
+  if (step.first_index) segments_.on_replaced(*step.first_index);
+  if (step.ends_batch) segments_.prepare_spare(end_);
+  if (step_index_ == steps_.size()) return finish(true);
+  if (step.call == kLogSync || step.call == kBookmarkSync) client_->on_storage_progress();
+  begin_step();
 }
 
 // ---- Compaction ----
@@ -420,25 +397,24 @@ void Wal::on_disk_done(DiskToken disk_token, DiskStatus status) {
     return;
   }
   const Token token = static_cast<Token>(disk_token);
-  const bool is_write =
-      token == kLogWrite || token == kMarkerWrite || token == kVoteWrite || token == kBookmarkWrite;
+  const bool is_write = token == kLogWrite || token == kBookmarkWrite;
   is_retrying_ = false;
   if (is_write && status == DiskStatus::kNoSpace) {
     // The disk is full, so wait until retry_if_room() repeats the write. Waiting is safe, because
     // the node has not told anybody yet that the data is stored.
-    waits_for_room_ = token;
+    waits_for_room_ = true;
     return;
   }
   if (status != DiskStatus::kOk) {
     // Give up on the log for good. Retrying a failed sync is unsafe, because the retry can succeed
     // even though the data is gone.
-    const std::string file = token == kBookmarkWrite  ? bookmark_name(parts_[part_index_].bookmark)
+    const std::string file = token == kBookmarkWrite  ? bookmark_name(steps_[step_index_].bookmark)
                              : token == kBookmarkSync ? "the data directory"
                                                       : segments_.current_name();
     stop(fmt::format("{} of {} failed: {}", is_write ? "write" : "sync", file, to_string(status)));
     return;
   }
-  on_log_done(token);
+  on_step_done();
 }
 
 // Handles the completion of background work on the log's files, such as preallocating the next file
@@ -448,7 +424,7 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
   switch (segments_.on_disk_done(token, status, end_)) {
     case SegmentFiles::Result::kNothing: return;
     case SegmentFiles::Result::kReady:
-      if (waits_for_segment()) write_part();
+      if (waits_for_segment()) begin_step();
       return;
     case SegmentFiles::Result::kRemoved: return maybe_remove_segment();
     case SegmentFiles::Result::kFailed:
@@ -476,18 +452,15 @@ void Wal::retry_if_room() {
     // to the same position again. This is safe even if the failed write stored some of them,
     // because they were never synced.
     is_retrying_ = true;
-    switch (*std::exchange(waits_for_room_, {})) {
-      case kMarkerWrite: write_marker(); break;
-      case kBookmarkWrite: write_bookmark(); break;
-      default: write_part();
-    }
+    waits_for_room_ = false;
+    begin_step();
   }
   if (free_bytes >= segments_.room_for_spare()) segments_.retry_if_room();
 }
 
 uint64_t Wal::room_needed_bytes() const {
   if (segments_.lacks_room()) return segments_.room_for_spare();
-  return is_full() ? parts_[part_index_].bytes + parts_[part_index_].marker_bytes : 0;
+  return is_full() ? std::max<uint64_t>(steps_[step_index_].bytes, 1) : 0;
 }
 
 // Stops the log permanently, because after a failed disk call nobody knows which data was lost.
@@ -500,7 +473,7 @@ void Wal::stop(std::string failure) {
 void Wal::finish(bool durable) {
   busy_ = false;
   CHECK(!durable || (last_batch_ > durable_batch_ && !waits_for_room_));
-  CHECK(!durable || (part_index_ == parts_.size() && end_.segment == segments_.current_number()));
+  CHECK(!durable || (step_index_ == steps_.size() && end_.segment == segments_.current_number()));
   CHECK(durable == failure_.empty());
   has_written_ = durable;
   if (durable) durable_batch_ = last_batch_;

@@ -2,8 +2,8 @@
 //
 // The log is one ordered stream of batches. It is stored in segment files, which are filled with
 // zeros before they are used. So appending only overwrites existing bytes, which makes syncs
-// faster. Normally a write() costs one sync and no heap allocation: it writes a batch, syncs it,
-// and writes a marker (storage/marker.h), which shares the next batch's sync.
+// faster. Normally a write() costs one sync and no heap allocation: it writes a batch and
+// its copy (storage/marker.h), and syncs both.
 // storage/FORMAT.md describes the format and the rules of recovery.
 //
 // There are three things that Wal never does:
@@ -34,6 +34,7 @@
 #include "core/node/storage.h"
 #include "storage/log_format.h"
 #include "storage/marker.h"
+#include "storage/recovery.h"
 #include "storage/segment_files.h"
 #include "storage/snapshot_store.h"
 
@@ -56,8 +57,8 @@ struct WalConfig {
   // reach at least batch number 500, or else it is damaged. The number comes from another node or
   // from a separate file named NODE. 0 if unknown.
   uint64_t known_batch = 0;
-  // If true, a write counts as durable only when its marker is synced, too. This takes a second
-  // sync, and makes recovery notice a newest batch that reads as zeros after a power loss.
+  // If true, every batch is confirmed: instead of a copy in one slot, it gets a marker in both
+  // slots, with a second sync.
   bool confirms_syncs = false;
 };
 
@@ -74,8 +75,8 @@ class Wal final : public Storage, private DiskClient {
   // Writes `write` to the log, and tells the StorageClient when it is durable. Once a disk call has
   // failed, all later writes fail too, and change nothing.
   //
-  // A write with a hard state is always confirmed (see WalConfig::confirms_syncs). Raft begins with
-  // one, and promises nothing before. So it never relies on a last batch that has no marker, or on
+  // The first write is always confirmed (see WalConfig::confirms_syncs). Raft begins with a write,
+  // and promises nothing before. So it never relies on a last batch that has no marker, or on
   // a segment that the bookmark does not name.
   //
   // A write that fits into one batch is atomic: after a crash, recovery finds all of it or nothing.
@@ -128,51 +129,43 @@ class Wal final : public Storage, private DiskClient {
   enum Token : DiskToken {
     kLogWrite = 1,
     kLogSync,
-    kMarkerWrite,
-    kMarkerSync,
     kReportFailure,
-    kVoteWrite,
     kBookmarkWrite,
     kBookmarkSync,
   };
-  // One disk write. It contains one batch of log records, preceded by the file header if it starts
-  // a new file.
-  struct Part {
+  // One disk call of a write.
+  struct Step {
+    Token call;
+    // Only kLogWrite uses the offset.
     LogPosition at;
-    size_t begin = 0;  // where the bytes to write start in buffer_
+    // For kLogWrite: the bytes, in buffer_ or slots_buffer_.
+    const std::string* source = nullptr;
+    size_t begin = 0;
     size_t bytes = 0;
-    // What follows in buffer_, and is written after the sync: one marker, or both slots.
-    uint64_t marker_offset = 0;
-    size_t marker_bytes = 0;
-    // True if the marker gets a sync of its own.
-    bool is_confirmed = false;
-    // The size of the markers that share the sync of a new vote, or 0 (see encode_vote_markers()).
-    size_t vote_marker_bytes = 0;
-    // The number of the batch if the bookmark must move to it, and otherwise 0.
+    // For kBookmarkWrite: the number of the batch.
     uint64_t bookmark = 0;
-    // The index of the batch's reset or first entry, if it has one.
-    std::optional<LogIndex> first_index;
+    // True for the last step of a batch. It has the index of the batch's reset or first entry.
+    bool ends_batch = false;
+    std::optional<LogIndex> first_index = {};
   };
 
   void on_disk_done(DiskToken token, DiskStatus status) override;
-  void on_log_done(Token token);
+  void on_step_done();
   void on_segment_done(DiskToken token, DiskStatus status);
   void encode(const StorageWrite& write);
   size_t encode_batch(const StorageWrite& write, size_t first);
   void encode_segment_header();
-  void encode_marker(Part& part);
-  void encode_vote_markers(Part& part);
-  void write_vote_markers();
+  void plan_write(uint64_t offset, const std::string& source, size_t begin);
+  void plan_marker(Marker marker, uint64_t slot, std::string_view copy = {});
+  void plan(Token call, uint64_t bookmark = 0);
   std::optional<EntryMark> take_reset(const StorageWrite& write);
-  void write_part();
-  void write_marker();
-  void write_bookmark();
+  void begin_step();
   void maybe_remove_segment();
   void measure_room();
   // When a log file (segment) is full, a write must continue in the next one. That file may not be
   // ready yet. This function returns true while the write is waiting for it.
   bool waits_for_segment() const {
-    return busy_ && parts_[part_index_].at.segment != segments_.current_number();
+    return busy_ && steps_[step_index_].at.segment != segments_.current_number();
   }
   void stop(std::string failure);
   void finish(bool durable);
@@ -206,6 +199,8 @@ class Wal final : public Storage, private DiskClient {
   HardState hard_state_;
   // A vote that recovery has found only in markers. The first write puts it into the log.
   std::optional<HardState> unlogged_vote_;
+  // The batches that recovery has found only in their copies. The first write begins with them.
+  std::vector<LogTail::RestoredBatch> restored_;
   uint64_t last_batch_ = 0;  // the number of the newest batch
   EntryMark last_entry_;     // the newest entry
   // Set only if the log did not contain the snapshot's last entry at startup. For example, the
@@ -226,16 +221,16 @@ class Wal final : public Storage, private DiskClient {
   SegmentFiles segments_;
   SnapshotStore snapshots_;
 
-  // buffer_ holds the bytes that are being written to the log, and parts_ divides them into
-  // separate disk writes. Both are reused for every write to the log.
+  // The bytes of the write in flight: its batches, and what goes into the slots. Both are reused
+  // for every write.
   std::string buffer_;
-  std::vector<Part> parts_;
-  // Writing buffer_ can take several disk writes, which are listed in parts_. This is the index of
-  // the one in progress.
-  size_t part_index_ = 0;
-  // The disk call that has found the disk full, if any. retry_if_room() repeats it as soon as the
-  // disk has room.
-  std::optional<Token> waits_for_room_;
+  std::string slots_buffer_;
+  // The disk calls of that write, and the index of the one in progress.
+  std::vector<Step> steps_;
+  size_t step_index_ = 0;
+  // True if that call has found the disk full. retry_if_room() repeats it as soon as the disk has
+  // room.
+  bool waits_for_room_ = false;
   // True while that call is repeated. The disk counts as full until it has succeeded.
   bool is_retrying_ = false;
   bool is_short_of_room_ = false;  // when the current segment was opened

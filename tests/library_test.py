@@ -138,7 +138,7 @@ class LibraryTest(unittest.TestCase):
 
     def find_mistake(self, name, *flags):
         """Builds the example with a mistake, and searches for a failing run. Shrinks and explains
-        this run. Returns the violation, the scenario file, and the explanation.
+        this run. Returns its result, the scenario file, and the explanation.
         """
         patch = EXAMPLE / "mistakes" / f"{name}.patch"
         run("patch", "-p1", "-i", patch, cwd=self.example)
@@ -151,21 +151,21 @@ class LibraryTest(unittest.TestCase):
             self.assertTrue(found["replay"].startswith("locksim run --seed "), found["replay"])
             scenario = self.home / f"{name}.txtpb"
             run(locksim, "shrink", "--seed", found["seed"], "--out", scenario, *flags)
-            return (found["violation"], scenario.read_text(encoding="utf-8"),
+            return (found, scenario.read_text(encoding="utf-8"),
                     run(locksim, "explain", scenario, code=1))
         finally:
             run("patch", "-R", "-p1", "-i", patch, cwd=self.example)
 
     def test_the_simulator_finds_a_snapshot_bug_that_needs_faults(self):
         # The leader keeps its whole log, or a slow follower would load a snapshot without a fault.
-        violation, scenario, explanation = self.find_mistake(
+        found, _, explanation = self.find_mistake(
             "lease-missing-in-snapshot", "--set", "raft.kept_log_bytes=100000000")
-        self.assertIn("fault {", scenario)
-        self.assertIn(violation["oracle"], explanation)
+        self.assertGreater(found["faults"]["fired"], 0)
+        self.assertIn(found["violation"]["oracle"], explanation)
 
     def test_the_simulator_finds_a_bug_in_apply_without_faults(self):
-        violation, scenario, explanation = self.find_mistake("anybody-can-free")
-        self.assertEqual(violation["oracle"], "witness")
+        found, scenario, explanation = self.find_mistake("anybody-can-free")
+        self.assertEqual(found["violation"]["oracle"], "witness")
         self.assertNotIn("fault {", scenario)
         self.assertIn("free ", explanation)
 
@@ -314,9 +314,14 @@ class LibraryTest(unittest.TestCase):
                 [program, "--id", str(node), "--data", self.data / f"mixed{node}", "--peers", peers,
                  "--bootstrap", *more], stderr=subprocess.DEVNULL))
             self.addCleanup(process.kill)
+            return process
 
         start(new, 1)
         start(new, 2)
+        founder = start(new, 3)
+        run(*tallyctl, "execute", "take door ann 1000")
+        founder.terminate()
+        founder.wait()
         run(*tallyctl, "execute", "drop door ann")
         start(old, 3, "--metrics-listen", f"127.0.0.1:{metrics_port}")
         wait_for(lambda: "node 3: cannot catch up" in run(*tallyctl, "status"), "a warning")

@@ -147,7 +147,8 @@ class UserFilesTest(unittest.TestCase):
         # The second line is reached only if the first was understood.
         text = f"user\u00a0a on #{'AB' * 32} +@read\nuser a off\n"
         node = ("tallyd", "--id", "1", "--data", "data", "--bootstrap", "--peers",
-                f"1=127.0.0.1:{free_ports(1)[0]}", "--redis-listen", str(free_ports(1)[0]))
+                f"1=127.0.0.1:{free_ports(1)[0]}", "--redis-listen", str(free_ports(1)[0]),
+                "--insecure")
         for name, form in saved_forms(text).items():
             with self.subTest(name):
                 self.assertIn("user a is defined twice",

@@ -452,7 +452,7 @@ int increment(const ClusterFlags& flags, const Cluster& cluster, const IncFlags&
 
 // Implements --node. Looks up the current address of `node`, and drops all other nodes from
 // `cluster`. Returns an empty string, or an error message if `node` is not a member of the group.
-std::string restrict_to_node(uint64_t node, Cluster& cluster) {
+std::string restrict_to_node(uint64_t node, const ClusterFlags& flags, Cluster& cluster) {
   cluster = with_current_members(std::move(cluster));
   std::string role;
   bool has_answer = false;
@@ -460,7 +460,7 @@ std::string restrict_to_node(uint64_t node, Cluster& cluster) {
     has_answer = has_answer || answer.error.empty();
     if (answer.id == NodeId(node)) role = answer.message.status().role();
   }
-  std::erase_if(cluster.nodes, [&](const PeerAddress& each) { return each.id != NodeId(node); });
+  keep_only(NodeId(node), flags, cluster);
   const auto error = [&](std::string_view why) {
     return fmt::format("--node {}: {}. 'tallyctl members' shows all nodes of the group", node, why);
   };
@@ -674,7 +674,8 @@ int run(int argc, char** argv) {
                       "The table, the id of the record, and the changes: KEY=VALUE sets a label, "
                       "and KEY- removes it",
                       "hosts web-1 env=test rack-", "Change or remove some labels of a record"),
-      add_record_verb("delete", "The table, and the id of a record or a selector in braces",
+      add_record_verb("delete",
+                      "The table, and the id of a record or a selector in braces; {*} selects all",
                       "hosts '{env=test}'", "Delete labelled records"),
       add_record_verb("select", "The table, and optionally a selector",
                       "hosts 'env in (prod, test)'",
@@ -694,8 +695,8 @@ int run(int argc, char** argv) {
           ->type_name("FILE");
   CLI::Option* remove =
       counters->add_flag("--remove", counters_flags.remove,
-                         "Remove the selected counters by setting them to 0. Counters that change "
-                         "while the command is running are skipped");
+                         "Remove the selected counters. Counters that change while the command "
+                         "is running are skipped");
   counters
       ->add_flag(
           "--yes", counters_flags.confirmed,
@@ -869,7 +870,7 @@ int run(int argc, char** argv) {
     return increment(flags, cluster, inc_flags, keyed);
   }
   if (get_flags.node != 0) {
-    const std::string wrong = restrict_to_node(get_flags.node, cluster);
+    const std::string wrong = restrict_to_node(get_flags.node, flags, cluster);
     if (!wrong.empty()) return usage_error(wrong);
     // Turn forwarding on, so that the read also works if the requested node is not the leader.
     flags.forward = true;

@@ -138,6 +138,7 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
   Request& request = **found;
   const uint64_t attempt = response.request_id & ((uint64_t{1} << kAttemptBits) - 1);
   const bool newest = attempt == request.attempt_count && request.in_flight;
+  if (try_fall_back(now, request, attempt, response)) return process_requests(now);
   switch (response.outcome) {
     case Outcome::kOk: finish(request, Outcome::kOk, Reason::kNone, response); break;
     case Outcome::kRejected: on_rejection(now, request, response); break;
@@ -201,6 +202,36 @@ void Client::on_response(Time now, NodeId from, const ClientResponse& response) 
     finished_count_ = 0;
   }
   process_requests(now);
+}
+
+// Returns true if `response` refuses an attempt as too new, and the request goes on with its
+// fallback.
+bool Client::try_fall_back(Time now, Request& request, uint64_t attempt,
+                           const ClientResponse& response) {
+  if (response.reason != Reason::kNotUpdated && response.reason != Reason::kBadRequest)
+    return false;
+  const auto* execute = request.operation ? std::get_if<Execute>(&*request.operation) : nullptr;
+  if (execute == nullptr || execute->fallback.empty()) return false;
+  if (request.first_fallback_attempt != 0 && attempt >= request.first_fallback_attempt)
+    return false;
+  if (response.outcome != Outcome::kRejected) {
+    request.maybe_applied = true;
+  } else if (attempt < kFirstUntrackedAttempt) {
+    request.unrefused_attempts &= ~attempt_bit(attempt);
+    if (request.unrefused_attempts == 0) request.maybe_applied = false;
+  }
+  // A chain is sent again as a whole.
+  for (const auto& each : requests_) {
+    const bool is_along =
+        each.get() == &request || (request.chain != 0 && each->chain == request.chain);
+    if (is_along && each->first_fallback_attempt == 0) {
+      each->first_fallback_attempt = each->attempt_count + 1;
+    }
+  }
+  if (attempt == request.attempt_count && request.in_flight) {
+    schedule_retry(now, request, /*at_once=*/true);
+  }
+  return true;
 }
 
 // The newest attempt to send `request` has failed: `response` says kNotApplied or kUnknown. Returns
@@ -466,16 +497,18 @@ void Client::send(Time now, Request& request, bool follows_previous) {
     out.request.operation = OpenSessionRequest{open->secret};
   } else {
     const auto& execute = std::get<Execute>(*request.operation);
+    const bool falls_back = request.first_fallback_attempt != 0 && !execute.fallback.empty();
+    const Bytes& command = falls_back ? execute.fallback : execute.command;
     if (const auto* keyed = std::get_if<Execute::Keyed>(&execute.identity)) {
       out.request.operation =
-          ExecuteOnceRequest{keyed->key, keyed->lifetime, execute.command, keyed->origin};
+          ExecuteOnceRequest{keyed->key, keyed->lifetime, command, keyed->origin};
     } else if (const auto* numbered = std::get_if<Execute::Numbered>(&execute.identity)) {
       out.request.operation = ExecuteRequest{numbered->session, numbered->sequence,
-                                             numbered->first_outstanding, execute.command};
+                                             numbered->first_outstanding, command};
     } else {
       if (request.sequence == 0) request.sequence = next_sequence_++;
       out.request.operation =
-          ExecuteRequest{session_, request.sequence, first_outstanding(), execute.command};
+          ExecuteRequest{session_, request.sequence, first_outstanding(), command};
     }
   }
   request.in_flight = true;

@@ -119,6 +119,9 @@ class Client {
     //
     // To fetch the result of an earlier command, send that command's id with an empty command.
     std::variant<std::monostate, Numbered, Keyed> identity = {};
+    // If not empty, this replaces `command` once a node has refused that as too new. Both have the
+    // same identity, so at most one of them is executed.
+    Bytes fallback = {};
   };
   // Reads from the state machine, and changes nothing.
   using Query = QueryRequest;
@@ -273,6 +276,8 @@ class Client {
     bool found_leader_busy = false;
     // The same number for all requests of a chain; 0 if the request is not part of one.
     uint64_t chain = 0;
+    // The attempts from this one on carry Execute::fallback. 0 if there are none.
+    uint64_t first_fallback_attempt = 0;
   };
 
   using Requests = std::deque<std::unique_ptr<Request>>;
@@ -301,6 +306,7 @@ class Client {
   void set_target(NodeId node);
   bool should_give_up(const Request& request, const ClientResponse& response) const;
   bool is_too_late_to_queue(Time now, const Request& request) const;
+  bool try_fall_back(Time now, Request& request, uint64_t attempt, const ClientResponse& response);
   void on_rejection(Time now, Request& request, const ClientResponse& response);
   void drop_expired_session();
   void finish(Request& request, Outcome outcome, Reason reason,

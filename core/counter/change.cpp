@@ -5,7 +5,7 @@
 #include <array>
 
 #include "core/check.h"
-#include "core/counter/transaction.h"
+#include "core/counter/marks.h"
 #include "core/packed.h"
 #include "core/text.h"
 
@@ -86,20 +86,20 @@ bool take_operation(std::string_view& command, Change& change) {
 }
 
 std::optional<std::string_view> take_operation_name(std::string_view& command) {
-  take_mark(TransactionMark::kHold, command);
+  take_leading_mark(command);
   const std::optional<std::string_view> name = take_unmarked_name(command);
-  take_mark(TransactionMark::kEnd, command);
+  take_mark(CounterMark::kEnd, command);
   return name;
 }
 
 std::string without_marks(std::string_view command) {
   std::string plain;
   while (!command.empty()) {
-    take_mark(TransactionMark::kHold, command);
+    take_leading_mark(command);
     const std::string_view before = command;
     CHECK(take_unmarked_name(command).has_value(), "not a command for counters");
     plain += before.substr(0, before.size() - command.size());
-    take_mark(TransactionMark::kEnd, command);
+    take_mark(CounterMark::kEnd, command);
   }
   return plain;
 }

@@ -11,14 +11,15 @@
 
 namespace tally {
 
-// A counter exists if its value is not 0, or if it has a lifetime. When its lifetime ends, it is
-// absent. An absent counter has the value 0.
+// A counter exists if its value is not 0, if it has a lifetime, or if it is kept
+// (core/counter/marks.h). When its lifetime ends, it is absent. An absent counter has the value 0.
+// A change with Lifetime::kRemove and without a mark deletes the counter if it leaves it at 0.
 struct Change {
   // What happens to the value. These numbers are stored on disk.
   enum class Kind : uint8_t {
     // Adds `amount`. The answer has the new value.
     kAdd = 8,
-    // Sets the value to `amount`. The answer has the old value. Setting 0 with kRemove deletes.
+    // Sets the value to `amount`. The answer has the old value.
     kSet = 9,
     // Leaves the value alone. The answer has the value. Does nothing to an absent counter.
     kLifetime = 10,
@@ -76,7 +77,7 @@ inline bool begins_with_change(std::string_view command) {
 // Like take_operation() for an Increment.
 bool take_operation(std::string_view& command, Change& change);
 // Removes the first operation of either kind from `command`, and returns the name of its counter.
-// Its marks (core/counter/transaction.h) go with it. Returns nullopt if the bytes are malformed.
+// Its marks (core/counter/marks.h) go with it. Returns nullopt if the bytes are malformed.
 std::optional<std::string_view> take_operation_name(std::string_view& command);
 
 void append_change_answer(const ChangeAnswer& answer, std::string& reply);

@@ -1,12 +1,12 @@
 #include "core/counter/counters.h"
 
+#include <algorithm>
 #include <utility>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #include "core/check.h"
-#include "core/counter/transaction.h"
 #include "core/draw.h"
 #include "core/note.h"
 #include "core/packed.h"
@@ -21,11 +21,11 @@ constexpr size_t kFreeNodesMax = 64;
 constexpr size_t kListReplyBytesLimit = size_t{8} << 10;
 
 // Returns true if `change` can make an absent counter exist.
-bool may_create(const Change& change, bool holds) {
+bool may_create(const Change& change, bool is_marked) {
   if (change.kind == Change::Kind::kLifetime || (change.conditions & Change::kIfPresent) != 0) {
     return false;
   }
-  return holds || change.amount != 0 || change.saturates ||
+  return is_marked || change.amount != 0 || change.saturates ||
          change.lifetime == Change::Lifetime::kSet;
 }
 
@@ -44,6 +44,7 @@ class Counters::Source final : public SnapshotSource {
       put_text(name, item);
       put_signed_number(counter.value, item);
       if (counter.end_ms != kEndless) put_number(counter.end_ms, item);
+      if (counter.is_kept) put_number(0, item);  // no lifetime ends at 0
     });
   }
 
@@ -69,15 +70,22 @@ std::string Counters::command_error(std::string_view command) const {
 }
 
 FeatureLevel Counters::level_of(std::string_view command) const {
-  if (without_marks(command).size() < command.size()) return FeatureLevel::k3;
-  for (Increment increment; !command.empty();) {
-    if (!take_operation(command, increment)) return FeatureLevel::k2;
+  FeatureLevel level = FeatureLevel::k1;
+  if (without_marks(command).size() < command.size()) level = FeatureLevel::k3;
+  for (; !command.empty(); take_operation_name(command)) {
+    if (take_leading_mark(command) == CounterMark::kKeep) return FeatureLevel::k4;
+    if (begins_with_change(command)) level = std::max(level, FeatureLevel::k2);
   }
-  return FeatureLevel::k1;
+  return level;
 }
 
 FeatureLevel Counters::fallback_level_of(std::string_view command) const {
   return level_of(without_marks(command));
+}
+
+std::string_view Counters::essence_of(std::string_view command) const {
+  take_mark(CounterMark::kKeep, command);
+  return command;
 }
 
 uint64_t Counters::added_record_count(std::string_view command, uint64_t room) const {
@@ -92,16 +100,17 @@ uint64_t Counters::added_record_count(std::string_view command, uint64_t room) c
   Increment increment;
   Change change;
   while (!command.empty()) {
-    const bool holds = take_mark(TransactionMark::kHold, command);
+    const bool is_marked = take_leading_mark(command).has_value();
     if (begins_with_change(command)) {
       if (!take_operation(command, change)) break;
-      if (may_create(change, holds) && !counters_.contains(change.name)) added.insert(change.name);
+      if (may_create(change, is_marked) && !counters_.contains(change.name))
+        added.insert(change.name);
     } else {
       if (!take_operation(command, increment)) break;
-      const bool writes = holds || increment.delta != 0;
+      const bool writes = is_marked || increment.delta != 0;
       if (writes && !counters_.contains(increment.name)) added.insert(increment.name);
     }
-    take_mark(TransactionMark::kEnd, command);
+    take_mark(CounterMark::kEnd, command);
   }
   return added.size();
 }
@@ -111,13 +120,14 @@ bool Counters::apply(LogTime time, std::string_view command, std::string& reply)
   size_t count = 0;
   size_t failed_count = 0;
   for (; !command.empty(); ++count) {
-    if (take_mark(TransactionMark::kEnd, command)) held_.clear();
+    if (take_mark(CounterMark::kEnd, command)) held_.clear();
     if (command.empty()) break;
-    const bool holds = take_mark(TransactionMark::kHold, command);
+    std::optional<CounterMark> mark = take_leading_mark(command);
+    if (mark && level_ >= FeatureLevel::k4) mark = CounterMark::kKeep;
     if (begins_with_change(command)) {
       Change next;
       CHECK(take_operation(command, next), "not a command for counters");
-      ChangeAnswer answer = change(next, holds);
+      ChangeAnswer answer = change(next, mark);
       if (next.wants_name_hash) answer.counter.name_hash = counter_name_hash(next.name);
       if (answer.counter.error != CounterAnswer::Error::kNone) ++failed_count;
       append_change_answer(answer, reply);
@@ -125,7 +135,7 @@ bool Counters::apply(LogTime time, std::string_view command, std::string& reply)
     }
     Increment increment;
     CHECK(take_operation(command, increment), "not a command for counters");
-    CounterAnswer answer = add(increment, holds);
+    CounterAnswer answer = add(increment, mark);
     if (increment.wants_name_hash) answer.name_hash = counter_name_hash(increment.name);
     if (answer.error != CounterAnswer::Error::kNone) ++failed_count;
     append_answer(answer, reply);
@@ -144,11 +154,11 @@ auto Counters::find_for_change(std::string_view name) -> Capture::Map::iterator 
   if (found == counters_.end() || found->second.end_ms == kEndless || !has_ended(found->second)) {
     return found;
   }
-  store(name, found, 0, kEndless);
+  store(name, found, {});
   return counters_.end();
 }
 
-CounterAnswer Counters::add(const Increment& increment, bool holds) {
+CounterAnswer Counters::add(const Increment& increment, std::optional<CounterMark> mark) {
   const auto found = find_for_change(increment.name);
   if (found == counters_.end()) {
     // The counter does not exist yet, so check its name. Existing counters need no check, because
@@ -156,28 +166,26 @@ CounterAnswer Counters::add(const Increment& increment, bool holds) {
     const std::string error = counter_name_error(increment.name);
     CHECK(error.empty(), "a command in the log is not valid: {}", error);
   }
-  const int64_t old_value = found == counters_.end() ? 0 : found->second.value;
-  int64_t new_value = 0;
-  if (__builtin_add_overflow(old_value, increment.delta, &new_value)) {
+  Content next = found == counters_.end() ? Content{} : found->second;
+  if (__builtin_add_overflow(next.value, increment.delta, &next.value)) {
     return {.error = CounterAnswer::Error::kOverflow};
   }
-  if ((increment.lower && new_value < *increment.lower) ||
-      (increment.upper && new_value > *increment.upper)) {
+  if ((increment.lower && next.value < *increment.lower) ||
+      (increment.upper && next.value > *increment.upper)) {
     return {.error = CounterAnswer::Error::kBounds};
   }
-  const uint64_t end_ms = found == counters_.end() ? kEndless : found->second.end_ms;
-  store(increment.name, found, new_value, end_ms);
-  if (holds && new_value == 0) held_.insert(increment.name);
+  next.is_kept |= mark == CounterMark::kKeep;
+  store(increment.name, found, next);
+  if (mark == CounterMark::kHold && next.value == 0) held_.insert(increment.name);
   const bool exists_at_zero =
-      new_value == 0 && (end_ms != kEndless || held_.contains(increment.name));
-  return {.value = new_value, .name_hash = exists_at_zero ? counter_name_hash(increment.name) : 0};
+      next.value == 0 && (!next.is_absent() || held_.contains(increment.name));
+  return {.value = next.value, .name_hash = exists_at_zero ? counter_name_hash(increment.name) : 0};
 }
 
-// Sets the value of the counter `name`, and the end of its lifetime. `found` is the result of
-// counters_.find(name).
-void Counters::store(std::string_view name, Capture::Map::iterator found, int64_t value,
-                     uint64_t end_ms) {
-  const bool is_absent = value == 0 && end_ms == kEndless;
+// Replaces the counter `name`. `found` is the result of counters_.find(name).
+void Counters::store(std::string_view name, Capture::Map::iterator found, const Content& content) {
+  const auto [value, end_ms, is_kept] = content;
+  const bool is_absent = content.is_absent();
   if (capture_ != nullptr) {
     capture_->save_old_value(name, found == counters_.end() ? nullptr : &found->second);
   }
@@ -198,6 +206,7 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
   Counter& counter = found->second;
   hash_sum_ -= counter.hash;
   counter.value = value;
+  counter.is_kept = is_kept;
   if (end_ms != counter.end_ms) {
     if (counter.end_ms != kEndless) endings_.erase({counter.end_ms, found});
     if (end_ms != kEndless) endings_.insert({end_ms, found});
@@ -206,6 +215,7 @@ void Counters::store(std::string_view name, Capture::Map::iterator found, int64_
   // An absent counter must not influence the hash of the state.
   counter.hash = is_absent ? 0 : draw(counter.name_hash, static_cast<uint64_t>(value));
   if (end_ms != kEndless) counter.hash = draw(counter.hash, end_ms);
+  if (is_kept) counter.hash = ~counter.hash;
   hash_sum_ += counter.hash;
   last_changed_ = found;
   if (is_absent) {
@@ -271,15 +281,16 @@ std::unique_ptr<SnapshotSource> Counters::begin_snapshot() {
 std::string Counters::load(std::string_view item) {
   PackedReader reader(item);
   const std::string_view name = reader.text();
-  const int64_t value = reader.signed_number();
-  const bool has_lifetime = !reader.rest().empty();
-  const uint64_t end_ms = has_lifetime ? reader.number() : kEndless;
-  const bool exists = has_lifetime ? end_ms != kEndless : value != 0;
+  Content content{.value = reader.signed_number()};
+  if (!reader.rest().empty() && reader.rest()[0] != 0) content.end_ms = reader.number();
+  content.is_kept = !reader.rest().empty();
+  if (content.is_kept && (reader.number() != 0 || level_ < FeatureLevel::k4)) reader.fail();
   const bool in_order = counters_.empty() || counters_.rbegin()->first < name;
-  if (!reader.is_complete() || !exists || !counter_name_error(name).empty() || !in_order) {
+  if (!reader.is_complete() || content.is_absent() || !counter_name_error(name).empty() ||
+      !in_order) {
     return "a counter is not valid or out of order";
   }
-  store(name, counters_.end(), value, end_ms);
+  store(name, counters_.end(), content);
   return {};
 }
 

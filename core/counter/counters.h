@@ -1,7 +1,8 @@
 // Counters is the state machine that Tally replicates: a set of named 64-bit counters.
 //
 // A missing counter has the value 0, so a counter with the value 0 is stored only while it has a
-// lifetime. Lifetimes run in log time, so all nodes drop a counter at the same log entry.
+// lifetime, or is kept (core/counter/marks.h). Lifetimes run in log time, so all nodes drop a
+// counter at the same log entry.
 #pragma once
 
 #include <cstddef>
@@ -14,6 +15,7 @@
 #include <vector>
 
 #include "core/counter/change.h"
+#include "core/counter/marks.h"
 #include "core/counter/operations.h"
 #include "core/counter/scan_order.h"
 #include "core/map_capture.h"
@@ -55,6 +57,8 @@ class Counters final : public StateMachine {
   std::string command_error(std::string_view command) const override;
   FeatureLevel level_of(std::string_view command) const override;
   FeatureLevel fallback_level_of(std::string_view command) const override;
+  void set_feature_level(FeatureLevel level) override { level_ = level; }
+  std::string_view essence_of(std::string_view command) const override;
   uint64_t record_count() const override { return counters_.size(); }
   uint64_t added_record_count(std::string_view command, uint64_t room) const override;
   // Executes the command's increments in order, and appends one answer for each to `reply`. A
@@ -78,14 +82,18 @@ class Counters final : public StateMachine {
   // The end of the lifetime of a counter that has none.
   static constexpr uint64_t kEndless = UINT64_MAX;
 
-  // The data that is stored for one counter. Besides the value, it caches two hashes, so that the
-  // hash of the whole state can be updated quickly when the value changes.
-  struct Counter {
-    // The counter's value. A counter that becomes 0 and has no lifetime is removed.
+  // All that a counter is. The default stands for an absent counter, which is not stored.
+  struct Content {
     int64_t value = 0;
     uint64_t end_ms = kEndless;  // the log time at which its lifetime ends, in milliseconds
-    uint64_t name_hash = 0;      // the XXH3 hash of the counter's name
-    uint64_t hash = 0;           // what this counter contributes to hash_sum_
+    bool is_kept = false;
+
+    bool is_absent() const { return value == 0 && end_ms == kEndless && !is_kept; }
+  };
+  // A stored counter caches two hashes, so that the hash of the whole state can be updated quickly.
+  struct Counter : Content {
+    uint64_t name_hash = 0;  // the XXH3 hash of the counter's name
+    uint64_t hash = 0;       // what this counter contributes to hash_sum_
   };
   using Capture = MapCapture<std::string, Counter>;
   class Source;
@@ -102,16 +110,16 @@ class Counters final : public StateMachine {
   };
 
   Capture::Map::iterator find_for_change(std::string_view name);
-  CounterAnswer add(const Increment& increment, bool holds);
+  CounterAnswer add(const Increment& increment, std::optional<CounterMark> mark);
   void list(std::string_view prefix, std::string_view after, bool with_lifetimes,
             std::string& reply) const;
-  void store(std::string_view name, Capture::Map::iterator found, int64_t value, uint64_t end_ms);
+  void store(std::string_view name, Capture::Map::iterator found, const Content& content);
 
   // ---- Defined in lifetimes.cpp
-  ChangeAnswer change(const Change& change, bool holds);
+  ChangeAnswer change(const Change& change, std::optional<CounterMark> mark);
   void answer_as_reads(LogTime now, std::string_view command, std::string& reply) const;
-  bool has_ended(const Counter& counter) const;
-  static std::optional<uint64_t> left_ms(const Counter& counter, LogTime now);
+  bool has_ended(const Content& counter) const;
+  static std::optional<uint64_t> left_ms(const Content& counter, LogTime now);
   void remove_ended(uint64_t count_max);
 
   // All counters, ordered by name, so that snapshots have the same order on all nodes.
@@ -120,8 +128,9 @@ class Counters final : public StateMachine {
   // are stored until remove_ended() gets to them.
   std::set<Ending> endings_;
   ScanOrder<Capture::Map::value_type> scan_order_;  // all of counters_
-  // The counters that exist even at 0, because the current transaction holds them. The names point
-  // into its command, so this is empty outside of apply().
+  FeatureLevel level_ = FeatureLevel::k1;
+  // At feature level 3: the counters that are held at 0. The names point into the command, so this
+  // is empty outside of apply().
   std::set<std::string_view> held_;
   LogTime now_;  // the log time of the last entry
   // Points to the counter that was changed last. Empty if there is none, or if that change removed

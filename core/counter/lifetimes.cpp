@@ -2,7 +2,6 @@
 #include <algorithm>
 
 #include "core/counter/counters.h"
-#include "core/counter/transaction.h"
 
 namespace tally {
 namespace {
@@ -51,9 +50,9 @@ CounterAnswer::Error amount_to_add(const Change& change, int64_t value, int64_t&
 
 }  // namespace
 
-ChangeAnswer Counters::change(const Change& change, bool holds) {
+ChangeAnswer Counters::change(const Change& change, std::optional<CounterMark> mark) {
   const auto found = find_for_change(change.name);
-  const Counter old = found == counters_.end() ? Counter{} : found->second;
+  const Content old = found == counters_.end() ? Content{} : found->second;
   ChangeAnswer answer{.counter = {.value = old.value},
                       .existed = found != counters_.end() || held_.contains(change.name),
                       .left_ms = left_ms(old, now_)};
@@ -61,7 +60,7 @@ ChangeAnswer Counters::change(const Change& change, bool holds) {
       (change.conditions & Change::kIfPresent) != 0 || change.kind == Change::Kind::kLifetime;
   if (answer.existed ? (change.conditions & Change::kIfAbsent) != 0 : needs_counter) return answer;
 
-  Counter next = old;
+  Content next = old;
   if (change.kind == Change::Kind::kSet) next.value = change.amount;
   if (change.kind == Change::Kind::kAdd) {
     answer.counter.error = amount_to_add(change, old.value, answer.added);
@@ -75,24 +74,27 @@ ChangeAnswer Counters::change(const Change& change, bool holds) {
   if (!answer.is_applied) return answer;
   if (changes_lifetime) next.end_ms = end_ms;
   const bool ends_now = changes_lifetime && sets_lifetime && change.lifetime_ms == 0;
-  if (ends_now) next = Counter{};
-  if (ends_now || !holds) {
+  next.is_kept |= mark == CounterMark::kKeep;
+  const bool deletes =
+      !mark && changes_lifetime && change.lifetime == Change::Lifetime::kRemove && next.value == 0;
+  if (ends_now || deletes) next = {};
+  if (ends_now || mark != CounterMark::kHold) {
     held_.erase(change.name);
   } else if (next.value == 0) {
     held_.insert(change.name);
   }
   answer.left_ms = left_ms(next, now_);
-  store(change.name, found, next.value, next.end_ms);
+  store(change.name, found, next);
   // Clients can begin lifetimes faster than pass_time() ends them. So each pays for a removal.
   if (old.end_ms == kEndless && next.end_ms != kEndless) remove_ended(1);
   return answer;
 }
 
-bool Counters::has_ended(const Counter& counter) const {
+bool Counters::has_ended(const Content& counter) const {
   return counter.end_ms <= now_.value() / kNsPerMs;
 }
 
-std::optional<uint64_t> Counters::left_ms(const Counter& counter, LogTime now) {
+std::optional<uint64_t> Counters::left_ms(const Content& counter, LogTime now) {
   if (counter.end_ms == kEndless) return std::nullopt;
   return counter.end_ms - std::min(counter.end_ms, ms_rounded_up(now));
 }
@@ -106,7 +108,7 @@ std::optional<Counters::Found> Counters::look_up(std::string_view name, LogTime 
 // REQUIRES: `command` is valid.
 void Counters::answer_as_reads(LogTime now, std::string_view command, std::string& reply) const {
   while (!command.empty()) {
-    take_mark(TransactionMark::kHold, command);
+    take_leading_mark(command);
     const bool is_change = begins_with_change(command);
     const std::string_view name = take_operation_name(command).value();
     const std::optional<Found> found = look_up(name, now);
@@ -141,7 +143,7 @@ void Counters::remove_ended(uint64_t count_max) {
   for (; count_max > 0 && !endings_.empty(); --count_max) {
     const Capture::Map::iterator counter = endings_.begin()->counter;
     if (!has_ended(counter->second)) return;
-    store(counter->first, counter, 0, kEndless);
+    store(counter->first, counter, {});
   }
 }
 

@@ -5,7 +5,7 @@
 #include <xxhash.h>
 
 #include "core/counter/change.h"
-#include "core/counter/transaction.h"
+#include "core/counter/marks.h"
 #include "core/little_endian.h"
 #include "core/packed.h"
 #include "core/text.h"
@@ -169,7 +169,7 @@ std::string command_text(std::string_view command) {
     const std::optional<std::string_view> name = take_operation_name(command);
     if (!name || !counter_name_error(*name).empty()) return "an invalid command";
     if (!text.empty()) text += ", ";
-    if (take_mark(TransactionMark::kHold, operation)) text += "hold and ";
+    const bool is_marked = take_leading_mark(operation).has_value();
     if (begins_with_change(operation)) {
       Change change;
       take_operation(operation, change);
@@ -179,7 +179,7 @@ std::string command_text(std::string_view command) {
       take_operation(operation, increment);
       text += fmt::format("increment {} by {}", printable(increment.name), increment.delta);
     }
-    if (take_mark(TransactionMark::kEnd, operation)) text += ", end the transaction";
+    if (is_marked) text += " and keep it";
   }
   return text;
 }

@@ -77,7 +77,7 @@ struct CounterAnswer {
   // A hash of the counter's name if Increment::wants_name_hash was set, and otherwise 0. The hash
   // lets a client check that this answer is about the counter that the client expects.
   //
-  // An increment that leaves a counter at 0 with a lifetime gets the hash unasked. That tells it
+  // An increment that leaves an existing counter at 0 gets the hash unasked. That tells it
   // from an absent counter, in a way that clients and logs of feature level 1 have room for.
   uint32_t name_hash = 0;
 

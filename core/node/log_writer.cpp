@@ -20,13 +20,12 @@ void LogWriter::on_storage_done(bool durable, const std::string& error) {
   durable_persist_number_ = started_persist_number_;
 }
 
-bool LogWriter::report_synced(Time now) {
+bool LogWriter::report_synced() {
   if (std::exchange(reported_part_count_, synced_part_count_) != synced_part_count_) {
     node_.inputs.emplace_back(PartlySynced{});
   }
   if (phase_ != Phase::kSynced) return false;
   phase_ = Phase::kIdle;
-  idle_since_ = now;
   while (!held_messages_.empty() && held_messages_.front().number <= durable_persist_number_) {
     node_.network.send(std::move(held_messages_.front().envelope));
     held_messages_.pop_front();
@@ -35,17 +34,14 @@ bool LogWriter::report_synced(Time now) {
   return true;
 }
 
-void LogWriter::persist(Output& output, Time now) {
+void LogWriter::persist(Output& output) {
   for (Envelope& envelope : output.send_when_durable) {
     held_messages_.push_back({output.persist_number, std::move(envelope)});
   }
   if (!output.persist.empty()) next_write_.merge(output.persist);
   requested_persist_number_ = output.persist_number;
   // Only one disk write can run at a time.
-  if (is_writing()) return;
-  // If there is no new data, write nothing until it is time for the "seal": a record that marks the
-  // previous write as complete.
-  if (next_write_.empty() && now < seal_due_at()) return;
+  if (is_writing() || next_write_.empty()) return;
   const Log& log = node_.raft->log();
   write_.hard_state.reset();
   write_.reset.reset();
@@ -58,23 +54,10 @@ void LogWriter::persist(Output& output, Time now) {
       write_.entries.push_back(log.at(i));
     }
   }
-  needs_seal_ = !next_write_.empty();
   next_write_ = {};
   started_persist_number_ = requested_persist_number_;
   phase_ = Phase::kWriting;
   node_.storage.write(write_);
-}
-
-// Returns the deadline for writing a "seal", a marker that tells crash recovery that the last write
-// finished. The seal is due once the log has been idle for an election timeout.
-//
-// Suppose that a node restarts and finds its last entries corrupt. Either a crash interrupted their
-// write, which is harmless, or the disk damaged durable data. A write begins only after the
-// previous one is durable, so any later write proves that the disk is at fault. An idle log gets no
-// later write, so the node adds an empty one. This empty write is the seal.
-Time LogWriter::seal_due_at() const {
-  if (!needs_seal_ || is_writing() || node_.storage.is_full()) return kNever;
-  return idle_since_ + node_.config.raft.election_timeout_min;
 }
 
 }  // namespace tally

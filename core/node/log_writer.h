@@ -28,19 +28,16 @@ class LogWriter {
 
   // Checks whether a write has become durable since the last call. If so, tells Raft, sends the
   // messages that had to wait for this write, and returns true. Call this before each Raft::step().
-  bool report_synced(Time now);
+  bool report_synced();
   // Call this with the output of each Raft::step(). It does two things:
   // - Writes the new data to disk. If the disk is busy, the data joins the next write (group
   //   commit).
   // - Delays the messages that depend on this data until it is durable.
-  void persist(Output& output, Time now);
+  void persist(Output& output);
 
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_persist_number() const { return durable_persist_number_; }
-  // Returns when the next "seal" must be written, or kNever if none is needed. A seal is a record
-  // that tells crash recovery that the last write was completed.
-  Time seal_due_at() const;
 
  private:
   enum class Phase : uint8_t {
@@ -78,11 +75,6 @@ class LogWriter {
   uint64_t synced_part_count_ = 0;
   uint64_t reported_part_count_ = 0;
   std::deque<HeldMessage> held_messages_;
-  // True if the log does not yet end with a "seal", the marker that tells a restarted node that the
-  // last write was not interrupted.
-  bool needs_seal_ = false;
-  // The time at which the last write became durable. The log has been idle since then.
-  Time idle_since_;
 };
 
 }  // namespace tally

@@ -143,7 +143,7 @@ void Node::wake() {
   parts_.inputs.clear();
   for (const NodeId node : gone_peers_) parts_.inputs.emplace_back(PeerGone{node});
   gone_peers_.clear();
-  const bool synced = log_writer_.report_synced(now);
+  const bool synced = log_writer_.report_synced();
   snapshots_.make_room(now);
   requests_.admit_queued();
   if (!inbox_.empty()) process_inbox();
@@ -167,7 +167,7 @@ void Node::wake() {
     snapshots_.restore();
     applied_at_ = now;
   }
-  log_writer_.persist(output_, now);
+  log_writer_.persist(output_);
   ticks_.handle_raft_output(output_);
   const bool has_requests = requests_.has_waiting();
   requests_.handle_raft_output(output_);
@@ -261,9 +261,8 @@ LogTime Node::estimated_log_time() const {
 void Node::update_deadline(Time now) {
   const bool applies_next =
       parts_.state.applied_index() < parts_.raft->commit_index() && !log_writer_.is_writing();
-  const Time deadline =
-      std::min({output_.deadline, log_writer_.seal_due_at(), requests_.deadline(),
-                snapshots_.deadline(now), ticks_.deadline(), applies_next ? now : kNever});
+  const Time deadline = std::min({output_.deadline, requests_.deadline(), snapshots_.deadline(now),
+                                  ticks_.deadline(), applies_next ? now : kNever});
   clock_.set_deadline(deadline);
 }
 

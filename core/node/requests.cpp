@@ -161,8 +161,9 @@ bool Requests::refuse_unknown_to_members(Endpoint client, const ClientRequest& r
   const Raft& raft = *node_.raft;
   const bool is_current = term_of(node_.state.applied_index()) == raft.term();
   const bool has_fallback = node_.state.machine().fallback_level_of(command->view()) <= level;
-  if (is_current &&
-      (has_fallback ? raft.common_level() < needed : raft.has_member_without(needed))) {
+  const bool stays_below = has_fallback ? raft.common_level() < needed && !raft.awaits_level()
+                                        : raft.has_member_without(needed);
+  if (is_current && stays_below) {
     answer_failure(client, request.request_id, Outcome::kRejected, Reason::kNotUpdated,
                    "this command waits until all members of the group run a release that knows it, "
                    "and have been up together once. 'tallyctl status' shows their versions");

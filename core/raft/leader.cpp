@@ -648,6 +648,12 @@ FeatureLevel Raft::common_level() const {
   return level;
 }
 
+bool Raft::awaits_level() const {
+  return std::ranges::any_of(leadership_->followers, [&](const Progress& progress) {
+    return !progress.feature_level && !is_silent(progress);
+  });
+}
+
 bool Raft::has_member_without(FeatureLevel level) const {
   const auto lacks_it = [&](const Progress& progress) {
     // The members of a new group do not all start at once, so give each some time to answer.

@@ -429,6 +429,9 @@ class Raft {
   // seems to be down may have gone back to an older release, so it counts as k1.
   // REQUIRES: is_leader()
   FeatureLevel common_level() const;
+  // Returns true if a member has not reported its level to this leader, and does not seem to be
+  // down. REQUIRES: is_leader()
+  bool awaits_level() const;
   // Returns true if a member seems to be down, or has reported a level below `level`.
   // REQUIRES: is_leader()
   bool has_member_without(FeatureLevel level) const;

@@ -124,6 +124,25 @@ std::string parse_record_request(std::string_view text, RecordRequest& request) 
   return take_word(text).empty() ? "" : "'delete' takes nothing after the ID or the selector";
 }
 
+std::string resolve_all_selector(std::string& text) {
+  std::string_view rest = text;
+  const bool reads = take_word(rest) == "select";
+  take_word(rest);
+  const std::string_view target = take_word(rest);
+  if (!target.starts_with('{') || target.find('}') == std::string_view::npos) return {};
+  const std::string_view selector = target.substr(1, target.find('}') - 1);
+  constexpr std::string_view kSpaces = " \t\r\n";
+  const size_t first = selector.find_first_not_of(kSpaces);
+  if (first == std::string_view::npos) {
+    return reads ? ""
+                 : "the selector is empty. To change all records of the table, use the selector *";
+  }
+  if (selector[first] == '*' && first == selector.find_last_not_of(kSpaces)) {
+    text[static_cast<size_t>(selector.data() - text.data()) + first] = ' ';
+  }
+  return {};
+}
+
 std::string_view next_page_cursor(std::string_view reply) {
   constexpr std::string_view kNext = " next=";
   const std::string_view last_line = reply.substr(reply.rfind('\n') + 1);

@@ -12,6 +12,8 @@
 //     delete hosts {env in (qa, dev), !keep}
 //     select hosts {env=prod} limit 100 after web-17
 //
+// In the log, an empty selector selects all records. A client must write {*} for that in a command.
+//
 // Every command that changes something increases the version of the state by 1, and the changed
 // records get this version. With @VERSION after the ID or the selector, a command is refused if one
 // of its records was changed after this version, and a query if any record was. The version 0 means
@@ -70,6 +72,11 @@ struct RecordRequest {
 // Parses `text`, a command or a query, into `request`. Returns an empty string on success, and
 // otherwise an error message. After an error, `request` must not be used.
 std::string parse_record_request(std::string_view text, RecordRequest& request);
+
+// Turns the request of a client into that of the log, by emptying the selector {*}. Returns an
+// error if a command has an empty selector already, which is more likely an unset variable than a
+// wish.
+std::string resolve_all_selector(std::string& text);
 
 // If the reply to a query says that more records follow, returns the ID after which the next query
 // must continue. Otherwise, returns an empty string.

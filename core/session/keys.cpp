@@ -82,7 +82,7 @@ void Keys::execute(const LogCommand& request, LogIndex index, StateMachine& mach
   const auto found = keys_.find(request.key);
   if (found != keys_.end()) {
     if (found->second.expires_at >= now_) {
-      return found->second.stored.answer_retry(request.command, answer);
+      return found->second.stored.answer_retry(request.command, machine, answer);
     }
     if (request.command.empty()) {
       answer.outcome = Outcome::kRejected;

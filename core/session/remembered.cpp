@@ -6,13 +6,21 @@
 #include "core/draw.h"
 
 namespace tally {
+namespace {
+
+uint64_t hash_of_essence(std::string_view command, const StateMachine& machine) {
+  const std::string_view essence = machine.essence_of(command);
+  return XXH3_64bits(essence.data(), essence.size());
+}
+
+}  // namespace
 
 void StoredAnswer::execute(LogTime now, std::string_view command, LogIndex index,
                            StateMachine& machine) {
   answer.index = index;
   answer.reply.clear();
   answer.duplicate = false;
-  command_hash = XXH3_64bits(command.data(), command.size());
+  command_hash = hash_of_essence(command, machine);
   answer.outcome = Outcome::kRejected;
   if (command.empty()) {
     answer.reason = Reason::kNeverApplied;
@@ -24,7 +32,8 @@ void StoredAnswer::execute(LogTime now, std::string_view command, LogIndex index
   }
 }
 
-void StoredAnswer::answer_retry(std::string_view command, Answer& out) const {
+void StoredAnswer::answer_retry(std::string_view command, const StateMachine& machine,
+                                Answer& out) const {
   const bool gets_stored_answer =
       // A client sends an empty command when it only wants the result of its earlier request.
       command.empty() ||
@@ -32,7 +41,7 @@ void StoredAnswer::answer_retry(std::string_view command, Answer& out) const {
       // command the request contains.
       answer.reason == Reason::kNeverApplied ||
       // If the hashes are equal, the client has sent the same command as before.
-      command_hash == XXH3_64bits(command.data(), command.size());
+      command_hash == hash_of_essence(command, machine);
   if (!gets_stored_answer) {
     out.outcome = Outcome::kRejected;
     out.reason = Reason::kOtherCommand;

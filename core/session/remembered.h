@@ -16,9 +16,9 @@ namespace tally {
 // The saved answer to one client request, kept in case the client retries. Both
 // core/session/sessions.h and core/session/keys.h use this struct.
 struct StoredAnswer {
-  // The XXH3 hash of the command. A repeated request gets the stored answer only if its command has
-  // the same hash. This catches a client that wrongly reuses a sequence number or an idempotency
-  // key for a different command.
+  // The XXH3 hash of the command's essence. A repeated request gets the stored answer only if it
+  // has the same hash. This catches a client that wrongly reuses a sequence number or an
+  // idempotency key for a different command.
   uint64_t command_hash = 0;
   Answer answer;
 
@@ -37,7 +37,7 @@ struct StoredAnswer {
   //
   // If the retry has a different `command`, `out` gets the error kOtherCommand instead. This
   // does not apply if either request was only a question about the outcome, which has no command.
-  void answer_retry(std::string_view command, Answer& out) const;
+  void answer_retry(std::string_view command, const StateMachine& machine, Answer& out) const;
 
   uint64_t hash() const;
   void write(std::string& item) const;

@@ -69,6 +69,7 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
           entry.index.value(), count + 1);
     if (command.kind == LogCommand::Kind::kTick) {
       feature_level_ = std::max(feature_level_, command.feature_level);
+      machine_->set_feature_level(feature_level_);
       continue;
     }
     if (command.kind == LogCommand::Kind::kSkipVersions) {

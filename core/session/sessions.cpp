@@ -160,7 +160,7 @@ void Sessions::answer_request(const LogCommand& request, Session& session, State
   }
   ensure_slot_for(sequence, session);
   AnswerSlot& slot = session.slot_for(sequence);
-  if (slot.sequence == sequence) return slot.stored.answer_retry(request.command, answer);
+  if (slot.sequence == sequence) return slot.stored.answer_retry(request.command, machine, answer);
   slot.sequence = sequence;
   slot.stored.execute(now_, request.command, answer.index, machine);
   reply_bytes_ += slot.stored.answer.reply.size();

@@ -156,6 +156,7 @@ std::string SnapshotLoader::add_item(std::string_view item) {
         format, format_of(FeatureLevel::k1), format_of(kNewestFeatureLevel));
   }
   state_.feature_level_ = static_cast<FeatureLevel>(format - kFormatBeforeLevels);
+  state_.machine_->set_feature_level(state_.feature_level_);
   state_.applied_index_ = LogIndex(reader.number());
   state_.log_time_ = LogTime(reader.number());
   state_.machine_->pass_time(state_.log_time_, state_.log_time_);

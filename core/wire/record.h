@@ -49,6 +49,7 @@ enum class RecordType : uint8_t {
   kSnapshotEnd = 38,
   kRepairComplete = 39,
   kMarker = 40,
+  kCopy = 41,
 };
 
 // Log entries and some other data are stored and sent in a common format, called a record. This

@@ -3,6 +3,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "core/check.h"
@@ -11,13 +12,16 @@
 
 namespace tally::tools {
 
+void Cluster::list(std::vector<PeerAddress> listed) {
+  nodes = std::move(listed);
+  identity_options->listed.clear();
+  for (const PeerAddress& node : nodes) identity_options->listed.push_back(node.address);
+}
+
 std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster& cluster) {
   cluster.platform = &platform;
   IdentityOptions& options = *cluster.identity_options;
   options.has_guessed_list = !flags.has_peers && flags.peers == ClusterFlags().peers;
-  options.warn = [console = flags.console, has_warned = false](const std::string& text) mutable {
-    if (!std::exchange(has_warned, true)) console.print_error("tallyctl: warning: {}\n", text);
-  };
   if (flags.identity) options.told = parse_identity_word(*flags.identity);
   if (flags.identity && !options.told) {
     return fmt::format(
@@ -30,6 +34,7 @@ std::string parse_cluster(Platform& platform, const ClusterFlags& flags, Cluster
   cluster.group = flags.group;
   const std::string error = parse_members(flags.peers, cluster.nodes);
   if (!error.empty()) return "--peers: " + error;
+  cluster.list(cluster.nodes);
   std::string wrong = cluster_or_group_name_error("--cluster", flags.cluster);
   if (wrong.empty()) wrong = cluster_or_group_name_error("--group", flags.group);
   if (!wrong.empty() || flags.tls.empty()) return wrong;
@@ -469,6 +474,7 @@ std::vector<NodeAnswer> ask_nodes(const Cluster& cluster, const net::NetMessage&
     if (is_foreign(answer, *kept)) {
       answer.foreign = answer.message.status();
       answer.error = kept->objection(answer.foreign->identity());
+      answer.is_unconfirmed = kept->is_unconfirmed();
       answer.message.Clear();
     }
     answer.refused = network.is_refused_by(answer.id);
@@ -565,6 +571,25 @@ const net::Status* find_best_informed_node(const std::vector<NodeAnswer>& answer
 
 namespace {
 
+// Returns an empty string unless nodes wait for the other first members of their group.
+std::string unfounded_text(const std::vector<NodeAnswer>& answers) {
+  std::vector<uint64_t> waiting;
+  std::set<uint64_t> missing;
+  for (const NodeAnswer& answer : answers) {
+    const net::Status& status = answer.message.status();
+    if (!status.missing_founders().empty()) waiting.push_back(status.id());
+    missing.insert(status.missing_founders().begin(), status.missing_founders().end());
+  }
+  if (waiting.empty()) return {};
+  return fmt::format(
+      "there is no leader, because a cluster is founded only when all its first members have met, "
+      "and {} {} for {}. If the cluster is new, start what is missing with --bootstrap, and check "
+      "--peers and the network. If it has run before, the waiting nodes have lost their data: see "
+      "'When a majority is lost for good' in docs/counter/troubleshooting.md",
+      nodes_text(waiting), waiting.size() == 1 ? "waits" : "wait",
+      nodes_text({missing.begin(), missing.end()}));
+}
+
 // Explains why none of the nodes that answer is the leader, and what the user can do.
 std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
   constexpr std::string_view kElecting =
@@ -579,6 +604,7 @@ std::string explain_missing_leader(const std::vector<NodeAnswer>& answers) {
         "--peers. If the node has just failed, the others will soon elect a leader",
         follower->id(), follower->leader(), answer.address);
   }
+  if (std::string text = unfounded_text(answers); !text.empty()) return text;
   const net::Status* status = find_best_informed_node(answers);
   if (status == nullptr) {
     return "the nodes that answer are still starting, or are no members of the group. Check "
@@ -694,8 +720,10 @@ Cluster with_current_members(Cluster cluster) {
   const auto knows_members = [](const NodeAnswer& answer) {
     return answer.message.status().leader() != 0;
   };
-  for (const NodeAnswer& answer :
-       ask_nodes(cluster, question, kMemberLookupTimeout, knows_members)) {
+  const std::vector<NodeAnswer> answers =
+      ask_nodes(cluster, question, kMemberLookupTimeout, knows_members);
+  if (cluster.identity()->trusts_nobody()) return cluster;
+  for (const NodeAnswer& answer : answers) {
     const auto& members = answer.message.status().members();
     // Ignore an answer that lists more members than a group can have. No correct node sends one.
     if (members.size() > static_cast<int>(kMembersMax)) continue;
@@ -728,7 +756,17 @@ Cluster with_current_members(Cluster cluster) {
   }
   std::sort(cluster.nodes.begin(), cluster.nodes.end(),
             [](const PeerAddress& a, const PeerAddress& b) { return a.id < b.id; });
+  cluster.list(cluster.nodes);
   return cluster;
+}
+
+void keep_only(NodeId node, const ClusterFlags& flags, Cluster& cluster) {
+  if (cluster.identity()->trusts_nobody()) {
+    net::NetMessage question;
+    question.mutable_status_request();
+    ask_nodes(cluster, question, timeout_of(flags) / 2, [](const NodeAnswer&) { return true; });
+  }
+  std::erase_if(cluster.nodes, [&](const PeerAddress& each) { return each.id != node; });
 }
 
 std::string address_of(const net::Member& member, const std::vector<NodeAnswer>& answers) {

@@ -58,6 +58,10 @@ struct Cluster {
     return identities->try_emplace(group, std::make_shared<KeptIdentity>(identity_options))
         .first->second;
   }
+  // Sets `nodes`. Most of them must belong to a cluster that is to be trusted, even if fewer are
+  // asked later.
+  void list(std::vector<PeerAddress> listed);
+
   std::string name;
   std::string group;
   std::vector<PeerAddress> nodes;
@@ -232,12 +236,15 @@ struct NodeAnswer {
   // The status of a node that belongs to another cluster, or may do so. It has an `error` and no
   // `message`, so that nothing relies on it by accident.
   std::optional<net::Status> foreign = {};
+  bool is_unconfirmed = false;  // it is foreign only in the sense of KeptIdentity::is_unconfirmed()
   Contact contact = Contact::kNobodyListens;
 
   // What the node has said, whatever its cluster.
   const net::Status& said() const { return foreign ? *foreign : message.status(); }
   // Whether the node counts as foreign only because it leads, and has no identity yet.
-  bool may_be_new() const { return foreign && foreign->has_identity() && foreign->identity() == 0; }
+  bool may_be_new() const {
+    return foreign && !is_unconfirmed && foreign->has_identity() && foreign->identity() == 0;
+  }
 };
 // Sends `question` to all nodes, and returns one NodeAnswer for each. Waits at most `timeout` for
 // the answers. The optional callback `enough` sees each answer, and can end the wait early by
@@ -267,6 +274,8 @@ inline constexpr Duration kMemberLookupTimeout = std::chrono::milliseconds(100);
 // not help him: each node must prove with its certificate that it belongs to the cluster, no matter
 // who has named its address. Without TLS, he could already answer all requests himself.
 Cluster with_current_members(Cluster cluster);
+// Drops the other nodes from `cluster`. If no cluster is trusted yet, they have their say first.
+void keep_only(NodeId node, const ClusterFlags& flags, Cluster& cluster);
 // Asks all nodes for their status. A node that the leader no longer lists as a member gets the role
 // "removed" in the result, even if that node reports another role.
 std::vector<NodeAnswer> ask_status(const Cluster& cluster, Duration timeout);

@@ -450,7 +450,7 @@ void print_done(const Console& console, const std::string& group, uint64_t self,
       self, members_command_text(group));
   console.print(
       "The group has a new identity. Restart its clients with the word that 'tallyctl identity' "
-      "prints.\n");
+      "prints with only this node in --peers.\n");
   if (left.empty()) return;
   console.print(
       "Delete the data {} of {} {}. If a former member starts with its old data and reaches node "

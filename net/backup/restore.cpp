@@ -91,8 +91,9 @@ LoadedBackup load_backup(Platform& platform, const std::string& path,
   return loaded;
 }
 
-uint64_t backup_checksum(Platform& platform, const std::string& path) {
+std::optional<uint64_t> backup_checksum(Platform& platform, const std::string& path) {
   const FileContent file = read_backup_file(platform, path);
+  if (file.status == FileContent::Status::kNotFound) return std::nullopt;
   const Backup backup = read_backup(file.bytes);
   return backup.error.empty() ? backup.checksum : 0;
 }

@@ -46,8 +46,9 @@ LoadedBackup load_backup(Platform& platform, const std::string& path,
                          const std::map<std::string, const StateMachine*>& machines,
                          const std::function<void(const std::string&)>& report);
 
-// Returns LoadedBackup::checksum without loading the groups, or 0 if the file is no valid backup.
-uint64_t backup_checksum(Platform& platform, const std::string& path);
+// Returns LoadedBackup::checksum without loading the groups: 0 if the file is no valid backup, and
+// nullopt if it does not exist.
+std::optional<uint64_t> backup_checksum(Platform& platform, const std::string& path);
 
 // Returns true if Restorer may have written a file with this name.
 bool is_restored_file(const std::string& name);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "core/same_site.h"
 #include "net/http/parser.h"
 #include "net/tcp/stream.h"
 
@@ -92,7 +93,13 @@ class HttpServer::Client final : private Watcher {
     }
     begin_waiting();
     HttpRequest request = parser_.take_request();
-    if (stream_.has_tls()) request.permission = stream_.identity()->permission;
+    if (stream_.has_tls()) {
+      request.permission = stream_.identity()->permission;
+    } else if (!config.loopback_address.empty()) {
+      const std::string error =
+          foreign_site_error(request.host, request.origin, config.loopback_address);
+      if (!error.empty()) return answer(http_error(403, error));
+    }
     server_.handler_(id_, request);
   }
 

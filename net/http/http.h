@@ -27,7 +27,10 @@ struct HttpConfig {
   // `allows_plain` is true.
   TlsCredentials* credentials = nullptr;
   bool allows_plain = false;  // if `credentials` is set: also accept connections without TLS
-  Events kind = 0;            // kOfClient if requests may wait while the leader collects a batch
+  // Not empty: the server listens at this loopback address, and without TLS refuses the requests of
+  // other web sites (core/same_site.h).
+  std::string loopback_address = {};
+  Events kind = 0;  // kOfClient if requests may wait while the leader collects a batch
   Thresholds thresholds = {};
 };
 

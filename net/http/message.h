@@ -43,6 +43,9 @@ struct HttpRequest {
   std::string query = {};   // the part of the address that follows '?'
   std::string body = {};    // without the framing of chunks
   Preconditions preconditions = {};
+  // The headers Host and Origin. Empty if they are absent.
+  std::string host = {};
+  std::string origin = {};
   // With TLS, the client's certificate determines its permission. Without TLS, there is no
   // certificate, and the client may do everything.
   Permission permission = Permission::kAdminister;

@@ -31,8 +31,9 @@ std::string_view trimmed(std::string_view text) {
 
 // Returns true for the headers that change the meaning of a request here. Others are not stored.
 bool is_understood(std::string_view name) {
-  return name == "host" || name == "expect" || name == "if-match" || name == "if-none-match" ||
-         name == "transfer-encoding" || name == "content-encoding" || name == "content-range";
+  return name == "host" || name == "origin" || name == "expect" || name == "if-match" ||
+         name == "if-none-match" || name == "transfer-encoding" || name == "content-encoding" ||
+         name == "content-range";
 }
 
 }  // namespace
@@ -190,6 +191,8 @@ class HttpParser::Reader {
         lower_case_header("host").value_or("").find_first_of(" \t/@") != std::string::npos) {
       return fail(400, "the request must have one header Host, with a host and perhaps a port");
     }
+    request_.host = lower_case_header("host").value_or("");
+    request_.origin = lower_case_header("origin").value_or("");
     const bool is_valid = read_target() == 0 && check_body_headers() == 0 &&
                           read_tags("if-match", request_.preconditions.if_match) == 0 &&
                           read_tags("if-none-match", request_.preconditions.if_none_match) == 0;

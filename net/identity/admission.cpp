@@ -18,11 +18,6 @@ bool Admission::is_ahead(const net::Hello& hello) const {
          LogIndex(hello.members_index()) > std::max(lists_.own().index, file_.members().index);
 }
 
-bool Admission::has_other_directory(const net::Hello& hello) const {
-  const uint64_t known = file_.peer_directory_id(NodeId(hello.node_id()));
-  return known != 0 && known != hello.directory_id();
-}
-
 // Founders compare their lists until the members change, of which they learn at different times.
 std::vector<uint64_t> Admission::unchanged_voters() const {
   std::vector<uint64_t> ids;
@@ -36,7 +31,8 @@ net::Refusal Admission::check(const net::Hello& hello) {
   if (!hello.kind().empty() && hello.kind() != kind_) return net::REFUSAL_OTHER_KIND;
   if (id == kNoNode) return is_foreign(hello) ? net::REFUSAL_OTHER_IDENTITY : net::REFUSAL_NONE;
   if (file_.was_left_behind(hello.directory_id())) return net::REFUSAL_LEFT_BEHIND;
-  const bool is_known = file_.peer_directory_id(id) != 0 && !has_other_directory(hello);
+  const bool is_known =
+      hello.directory_id() != 0 && file_.peer_directory_id(id) == hello.directory_id();
   if (is_foreign(hello) && !is_known) return net::REFUSAL_OTHER_IDENTITY;
   if (id == file_.identity().node_id || lists_.find(id).empty()) return net::REFUSAL_UNKNOWN_NODE;
   const std::vector<uint64_t> voters = unchanged_voters();

@@ -29,8 +29,6 @@ class Admission {
   // Returns true if the caller is of no other cluster, and claims a change of the members that this
   // node has missed.
   bool is_ahead(const net::Hello& hello) const;
-  // Returns true if this node knows the caller's id with another data directory.
-  bool has_other_directory(const net::Hello& hello) const;
 
  private:
   bool accepts(NodeId peer, uint64_t directory_id, bool was_added) const;

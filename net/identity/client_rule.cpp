@@ -6,39 +6,86 @@
 #include <map>
 
 #include "core/check.h"
+#include "net/system/address.h"
 
 namespace tally {
+namespace {
 
-bool KeptIdentity::choose(const std::vector<IdentityClaim>& claims, size_t listed_count,
-                          bool may_wait) {
+// The nodes that answer for one cluster.
+using Witnesses = std::vector<const IdentityClaim*>;
+
+bool names(const IdentityClaim& claim, const std::string& address) {
+  return std::ranges::any_of(claim.member_addresses, [&](const std::string& member) {
+    return is_same_address(member, address);
+  });
+}
+
+// Returns true if the node at `address` belongs to the cluster of `witnesses`. `own` is what that
+// node has said itself, or null.
+bool belongs_to(const Witnesses& witnesses, const std::string& address, const IdentityClaim* own) {
+  return std::ranges::any_of(witnesses, [&](const IdentityClaim* witness) {
+    return names(*witness, address) ||
+           (own != nullptr && own->was_added && names(*own, witness->address));
+  });
+}
+
+}  // namespace
+
+bool KeptIdentity::choose(const std::vector<IdentityClaim>& claims,
+                          const std::vector<std::string>& asked, bool may_wait) {
   CHECK(must_choose(), "a client changes its cluster");
-  // A node without an identity has no say, unless its release shows that it is of another cluster.
+  // Beside a node with an identity, one without has no say, unless its release shows that it is of
+  // another cluster.
   const bool are_old_apart = std::ranges::any_of(claims, &IdentityClaim::all_know_identities);
-  std::map<uint64_t, size_t> counts;
-  size_t most = 0;
-  uint64_t winner = 0;
+  const bool has_identity = std::ranges::any_of(claims, &IdentityClaim::identity);
+  const auto has_say = [&](const IdentityClaim& claim) {
+    return claim.identity != 0 || !has_identity || (claim.predates_identities && are_old_apart);
+  };
+  std::map<uint64_t, Witnesses> clusters;
+  size_t most_answers = 0;
   for (const IdentityClaim& claim : claims) {
-    if (claim.identity == 0 && !(claim.predates_identities && are_old_apart)) continue;
-    const size_t count = ++counts[claim.identity];
-    if (count >= most) winner = count > most ? claim.identity : 0;
+    if (!has_say(claim)) continue;
+    clusters[claim.identity].push_back(&claim);
+    most_answers = std::max(most_answers, clusters[claim.identity].size());
+  }
+  if (may_wait && 2 * most_answers <= asked.size()) return false;
+
+  std::vector<std::string> listed = options_->listed.empty() ? asked : options_->listed;
+  if (options_->has_guessed_list) {
+    listed.clear();
+    for (const IdentityClaim& claim : claims) listed.push_back(claim.address);
+  }
+  size_t most = 0;
+  std::optional<uint64_t> winner;
+  for (const auto& [identity, witnesses] : clusters) {
+    size_t count = 0;
+    for (const std::string& address : listed) {
+      const auto found = std::ranges::find(claims, address, &IdentityClaim::address);
+      const IdentityClaim* own = found == claims.end() ? nullptr : &*found;
+      count += own != nullptr && has_say(*own) ? own->identity == identity
+                                               : belongs_to(witnesses, address, own);
+    }
+    if (count >= most) winner = count > most ? std::optional(identity) : std::nullopt;
     most = std::max(most, count);
   }
-  if (may_wait && 2 * (counts.empty() ? claims.size() : most) <= listed_count) return false;
-  value_ = winner;
-  if (options_->has_guessed_list) listed_count = claims.size();
-  if (value_ != 0 && 2 * most <= listed_count && options_->warn) {
-    options_->warn(fmt::format(
-        "only {} of the {} listed nodes confirmed the identity {}, so this may be another cluster. "
-        "To be sure, give the client the word that 'tallyctl identity' prints (--identity)",
-        most, listed_count, identity_text(value_)));
-  }
+  if (2 * most <= listed.size()) winner.reset();
+  value_ = winner.value_or(0);
+  trusts_nameless_ = winner == 0u;
+  doubt_ = winner || clusters.size() != 1
+               ? ""
+               : fmt::format(
+                     "only {} of the {} listed addresses {} to this node's cluster, so it may be "
+                     "another cluster. If it is the right one, list only its addresses in --peers, "
+                     "or give --identity with the word that 'tallyctl identity' prints for them",
+                     most, listed.size(), most == 1 ? "belongs" : "belong");
   return true;
 }
 
 bool KeptIdentity::admit(const IdentityClaim& claim) {
   const auto& told = options_->told;
   if (claim.identity == 0) {
-    return !told && (value_ == 0 || (may_be_in_update_ && claim.predates_identities));
+    return !told &&
+           (value_ == 0 ? trusts_nameless_ : may_be_in_update_ && claim.predates_identities);
   }
   if (value_ == 0 && told && told->contains(claim.identity)) value_ = claim.identity;
   if (claim.identity != value_) return false;
@@ -47,6 +94,7 @@ bool KeptIdentity::admit(const IdentityClaim& claim) {
 }
 
 std::string KeptIdentity::objection(uint64_t identity) const {
+  if (is_unconfirmed()) return doubt_;
   if (identity == 0) {
     return "it does not know its cluster's identity: it is new, or runs a release before 0.3.0";
   }
@@ -59,7 +107,8 @@ std::string KeptIdentity::objection(uint64_t identity) const {
   return its + (options_->told
                     ? ", which --identity or TALLY_IDENTITY does not name: it belongs to another "
                       "cluster, or its group was added, restored or recovered since"
-                    : ", but as many nodes belong to another cluster; choose one with --identity");
+                    : ", but other listed nodes belong to another cluster; choose one with "
+                      "--identity");
 }
 
 }  // namespace tally

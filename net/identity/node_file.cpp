@@ -131,6 +131,7 @@ std::string NodeFile::load(Platform& platform, const std::string& directory) {
   }
   content_ = content;
   has_stored_batch_ = content_.batch() > 0;
+  has_stored_wait_ = awaits_founders();
   new_key_ = content_.key().empty() ? random_key(*platform_) : std::string();
   return {};
 }
@@ -161,6 +162,7 @@ void NodeFile::create(const Identity& identity, const std::string& cluster,
   content.set_node_id(identity.node_id.value());
   content.set_directory_id(identity.directory_id);
   content.mutable_voters()->Assign(voters.begin(), voters.end());
+  content.set_awaits_founders(voters.size() > 1);
   content.set_key(random_key(*platform_));
   save(content);
 }
@@ -215,6 +217,30 @@ void NodeFile::set_addresses(const std::vector<Member>& nodes) {
 
 std::vector<NodeId> NodeFile::voters() const {
   return {content_.voters().begin(), content_.voters().end()};
+}
+
+void NodeFile::end_founding(const std::vector<Member>& founders) {
+  CHECK(awaits_founders());
+  for (const Member& founder : founders) {
+    const bool is_peer = founder.id.value() != content_.node_id() &&
+                         std::ranges::count(content_.voters(), founder.id.value()) > 0;
+    if (is_peer && founder.directory_id != 0 &&
+        founder.directory_id != peer_directory_id(founder.id)) {
+      set_directory(content_, founder.id, founder.directory_id);
+    }
+  }
+  content_.clear_awaits_founders();
+  save(content_);
+}
+
+std::vector<Member> NodeFile::founders() const {
+  std::vector<Member> founders;
+  for (const NodeId id : voters()) {
+    const bool is_self = id.value() == content_.node_id();
+    founders.push_back(
+        {.id = id, .directory_id = is_self ? directory_id() : peer_directory_id(id)});
+  }
+  return founders;
 }
 
 bool NodeFile::is_sole_voter() const {
@@ -312,8 +338,8 @@ bool NodeFile::is_waiting_to_join() const {
 }
 
 bool NodeFile::accepts(NodeId peer, uint64_t directory_id, bool peer_was_added) const {
-  return accepts_directory(peer_directory_id(peer), directory_id, peer_was_added,
-                           is_waiting_to_join());
+  return accepts_directory(may_meet_again() ? 0 : peer_directory_id(peer), directory_id,
+                           peer_was_added, is_waiting_to_join());
 }
 
 NodeFile::PeerBatchCount NodeFile::peer_batch_count(uint64_t directory_id) const {
@@ -383,10 +409,11 @@ bool NodeFile::is_valid_proof(uint64_t batch, std::string_view proof) const {
 void NodeFile::remember_peer(NodeId peer, uint64_t directory_id, bool peer_was_added) {
   // Skip a peer that was added to a running group, because store_members() gets its directory id
   // from the Raft log. Also skip a peer whose id we already know.
-  if (peer_was_added || peer_directory_id(peer) != 0) return;
+  const uint64_t known = peer_directory_id(peer);
+  if (peer_was_added || known == directory_id || (known != 0 && !may_meet_again())) return;
   set_directory(content_, peer, directory_id);
   save(content_);
-  unstored_peers_.emplace(peer, version_);
+  unstored_peers_[peer] = version_;
 }
 
 void NodeFile::become_sole_member(const Member& self, const std::vector<Member>& members) {
@@ -400,6 +427,7 @@ void NodeFile::become_sole_member(const Member& self, const std::vector<Member>&
     if (is_other) content.add_left_behind(member.directory_id);
   }
   content.clear_peers();
+  content.clear_awaits_founders();
   content.clear_members();
   *content.add_members() = to_message(self);
   content.mutable_identity()->set_value(platform_->random_word() | 1);
@@ -424,7 +452,7 @@ void NodeFile::save(const net::NodeFile& content) {
 void NodeFile::write() {
   if (is_stored() || disk_->is_changing(kFileName)) return;
   retry_ = nullptr;
-  auto done = [this, version = version_, has_batch = batch() > 0,
+  auto done = [this, version = version_, has_batch = batch() > 0, waits = awaits_founders(),
                removes = !exists()](DiskStatus status) {
     if (status != DiskStatus::kOk && !(removes && status == DiskStatus::kNotFound)) {
       store_error_ = fmt::format("{}/NODE cannot be written: {}", directory_, to_string(status));
@@ -434,6 +462,7 @@ void NodeFile::write() {
     store_error_.clear();
     stored_version_ = version;
     has_stored_batch_ = has_batch;
+    has_stored_wait_ = waits;
     std::erase_if(unstored_peers_, [&](const auto& each) { return each.second <= version; });
     write();
   };

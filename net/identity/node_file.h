@@ -104,6 +104,14 @@ class NodeFile {
   void store_restored_from(uint64_t checksum);
   // Returns true for a founder that has taken part in no election, and so has promised nothing.
   bool is_new() const { return !was_added() && batch() == 0; }
+  // Returns true for a founder that does not know yet that all first members were new together.
+  bool awaits_founders() const { return content_.awaits_founders(); }
+  // Returns true if that has ended, and the file durably says so.
+  bool has_stored_founding() const { return !awaits_founders() && !has_stored_wait_; }
+  // Ends the wait. `founders` has the data directories that another founder knows, if any.
+  void end_founding(const std::vector<Member>& founders);
+  // Returns the first members with their data directories, as far as these are known.
+  std::vector<Member> founders() const;
   // Returns true if this node needs no other for a quorum, as far as this file knows.
   bool is_sole_voter() const;
   // Returns the ids of all nodes whose data directories are known, including former members.
@@ -199,6 +207,8 @@ class NodeFile {
   void set_directory(net::NodeFile& content, NodeId id, uint64_t directory_id);
   void save(const net::NodeFile& content);
   void write();
+  // Until the group is founded, a founder may begin again with an empty directory.
+  bool may_meet_again() const { return awaits_founders() && is_new(); }
   const net::NodeFile::Peer* find_peer(NodeId peer) const;
 
   Platform* platform_ = nullptr;
@@ -216,6 +226,7 @@ class NodeFile {
   uint64_t stored_version_ = 0;  // the newest version that is durable
   bool has_new_counts_ = false;  // since the last save()
   bool has_stored_batch_ = false;
+  bool has_stored_wait_ = false;
   bool is_damaged_ = false;
   std::map<NodeId, uint64_t> unstored_peers_;  // for each, the first version that names it
   std::string store_error_;

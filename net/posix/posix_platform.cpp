@@ -76,6 +76,11 @@ class Lookup final : public Pending, private Watcher {
   const std::shared_ptr<Shared> shared_ = std::make_shared<Shared>();
 };
 
+FileContent::Status file_status_of(int code) {
+  if (code == ENOENT || code == ENOTDIR) return FileContent::Status::kNotFound;
+  return code == EISDIR ? FileContent::Status::kIsDirectory : FileContent::Status::kFailed;
+}
+
 }  // namespace
 
 uint64_t random_word() {
@@ -158,11 +163,8 @@ FileContent PosixPlatform::read_file(const std::string& path) {
   }
   if (fd >= 0) close(fd);
   if (code == 0) return file;
-  using Status = FileContent::Status;
-  Status status = Status::kFailed;
-  if (code == ENOENT || code == ENOTDIR) status = Status::kNotFound;
-  if (code == EISDIR) status = Status::kIsDirectory;
-  return {.status = status, .bytes = std::move(file.bytes), .error = error_text(code)};
+  return {
+      .status = file_status_of(code), .bytes = std::move(file.bytes), .error = error_text(code)};
 }
 
 FileContent PosixPlatform::read_file_part(const std::string& path, uint64_t offset, size_t length) {
@@ -174,7 +176,7 @@ FileContent PosixPlatform::read_file_part(const std::string& path, uint64_t offs
   const int code = errno;
   if (fd >= 0) close(fd);
   if (count < 0) {
-    return {.status = FileContent::Status::kFailed,
+    return {.status = file_status_of(code),
             .error = code == ESPIPE ? "it is a pipe, not a regular file" : error_text(code)};
   }
   file.bytes.resize(static_cast<size_t>(count));

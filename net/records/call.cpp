@@ -75,8 +75,8 @@ std::optional<HttpResponse> read_parameters(const HttpRequest& http, bool has_id
   // Otherwise, a client that forgot the ID would change all records of the table.
   if (!has_id && !parameters.contains("selector")) {
     return http_error(400,
-                      "say which records to change, with an ID or with ?selector=... An empty "
-                      "selector selects all records of the table");
+                      "say which records to change, with an ID or with ?selector=... The selector "
+                      "* selects all records of the table");
   }
   if (parameters.contains("version") && !http.preconditions.empty()) {
     return http_error(400, "give either the parameter 'version', or If-Match and If-None-Match");
@@ -137,9 +137,12 @@ std::variant<RecordCall, HttpResponse> to_record_call(const HttpRequest& http) {
     if (!body.error.empty()) return http_error(400, body.error);
     call.rest = std::move(body.labels);
   }
+  std::string text = call.text();
   RecordRequest parsed;
-  const std::string error = parse_record_request(call.text(), parsed);
+  std::string error = resolve_all_selector(text);
+  if (error.empty()) error = parse_record_request(text, parsed);
   if (!error.empty()) return http_error(400, error);
+  if (id.empty() && parsed.selector.requirements().empty()) call.target = "{}";
   return call;
 }
 

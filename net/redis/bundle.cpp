@@ -1,7 +1,6 @@
 #include "net/redis/bundle.h"
 
 #include "core/check.h"
-#include "core/counter/transaction.h"
 #include "net/redis/resp.h"
 
 namespace tally {
@@ -64,18 +63,23 @@ RedisBundle RedisBundle::for_transaction() {
   return bundle;
 }
 
-// Call this before each operation that writes, unless it deletes.
-void RedisBundle::begin_write() {
-  if (!is_for_transaction_) return;
-  append_mark(TransactionMark::kHold, command_);
+// Each operation that writes follows a kHold, unless it deletes.
+void RedisBundle::mark(CounterMark mark) {
+  append_mark(mark, command_);
   ++mark_count_;
+}
+
+// At feature level 3, only a transaction finds the counters that it has left at 0.
+void RedisBundle::end_write() {
+  if (!is_for_transaction_) mark(CounterMark::kEnd);
 }
 
 void RedisBundle::add_change(const Change& change, Reply reply) {
   const bool reads =
       reply == Reply::kSecondsLeft || reply == Reply::kMsLeft || reply == Reply::kType;
-  if (!reads) begin_write();
+  if (!reads) mark(CounterMark::kHold);
   append_change(change, command_);
+  if (!reads) end_write();
   reply_specs_.push_back({Kind::kChange, static_cast<uint32_t>(reply)});
   ++(reads ? read_count_ : increment_count_);
   ++weight_;
@@ -83,9 +87,10 @@ void RedisBundle::add_change(const Change& change, Reply reply) {
 
 void RedisBundle::add_mset(std::span<const Change> changes) {
   for (const Change& change : changes) {
-    begin_write();
+    mark(CounterMark::kHold);
     append_change(change, command_);
   }
+  end_write();
   reply_specs_.push_back({Kind::kMset, static_cast<uint32_t>(changes.size())});
   increment_count_ += changes.size();
   weight_ += 1 + changes.size() / kOperationsPerWeight;
@@ -111,8 +116,9 @@ void RedisBundle::add_delete(std::span<const std::string_view> names) {
 }
 
 void RedisBundle::add_increment(const Increment& increment) {
-  begin_write();
+  mark(CounterMark::kHold);
   append_operation(increment, command_);
+  end_write();
   reply_specs_.push_back({Kind::kIncrement});
   ++increment_count_;
   ++weight_;
@@ -165,10 +171,8 @@ bool RedisBundle::remove_marks() {
 void RedisBundle::append_transaction(Kind kind, const RedisBundle& transaction) {
   CHECK(transaction.is_for_transaction_ && !is_for_transaction_);
   command_ += transaction.command_;
-  if (transaction.mark_count_ > 0) {
-    append_mark(TransactionMark::kEnd, command_);
-    mark_count_ += transaction.mark_count_ + 1;
-  }
+  mark_count_ += transaction.mark_count_;
+  if (transaction.mark_count_ > 0) end_write();
   inner_count_ += static_cast<uint32_t>(transaction.size());
   known_replies_ += transaction.known_replies_;
   reply_specs_.push_back({kind, static_cast<uint32_t>(transaction.reply_specs_.size())});

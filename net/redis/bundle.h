@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/counter/change.h"
+#include "core/counter/marks.h"
 #include "core/counter/operations.h"
 
 namespace tally {
@@ -65,7 +66,7 @@ class RedisBundle {
   // The same for a transaction whose MULTI and commands have no replies yet. It can have
   // neighbours.
   void add_whole_transaction(const RedisBundle& transaction);
-  // Gives the transactions the meaning that they have below feature level 3. Returns false if that
+  // Gives the writes the meaning that they have below feature level 3. Returns false if that
   // changes nothing.
   bool remove_marks();
 
@@ -90,7 +91,7 @@ class RedisBundle {
   }
   // The encoded commands, which the state machine executes.
   const std::string& command() const { return command_; }
-  // Their size without the marks of transactions.
+  // Their size without their marks.
   size_t operation_bytes() const { return command_.size() - mark_count_; }
   // Returns true after add_transaction(). Nothing else may be added then.
   bool has_transaction() const { return !empty() && reply_specs_[0].kind == Kind::kTransaction; }
@@ -130,7 +131,8 @@ class RedisBundle {
   void add_reads(Kind kind, std::span<const std::string_view> names);
   void append_transaction(Kind kind, const RedisBundle& transaction);
   void append_deletion(std::string_view name);
-  void begin_write();
+  void mark(CounterMark mark);
+  void end_write();
 
   std::string command_;
   std::vector<ReplySpec> reply_specs_;

@@ -54,11 +54,14 @@ bool BundleSender::may_take_read(const RedisCall& call, size_t input_bytes,
          input_bytes <= parts_.config.thresholds.bundle_bytes_max;
 }
 
+// The longest DEL or MSET must fit behind a bundle that is not full, with a mark for each name.
 // REQUIRES: the connection's bundle is not empty.
-bool BundleSender::is_full(const RedisConnection& connection) const {
+bool BundleSender::is_full(const RedisCall& next) const {
+  const RedisConnection& connection = next.connection;
   const RedisBundle& bundle = connection.bundle;
   return bundle.has_transaction() || bundle.size() >= connection.bundle_size_max ||
-         bundle.command().size() >= parts_.config.thresholds.bundle_bytes_max ||
+         bundle.command().size() + next.arguments.size() >
+             parts_.config.thresholds.bundle_bytes_max ||
          !parts_.has_room_for_pipeline(bundle.weight());
 }
 
@@ -70,7 +73,7 @@ RedisStep BundleSender::add(const RedisCall& call) {
     const std::string error = call.admission_error();
     if (!error.empty()) return call.refuse_admission(error);
   } else if ((bundle.only_reads() && call.command.kind != RedisCommandKind::kRead) ||
-             is_full(connection)) {
+             is_full(call)) {
     return RedisStep::kWait;
   }
   const std::string error = add_counter_command(call, bundle);
@@ -84,7 +87,7 @@ size_t BundleSender::add_whole_transaction(const RedisCall& multi, std::string_v
   RedisBundle& bundle = connection.bundle;
   const bool has_room = bundle.empty() ? !parts_.is_stopping() && multi.redirect_error().empty() &&
                                              parts_.has_room_for_pipeline(0)
-                                       : !bundle.only_reads() && !is_full(connection);
+                                       : !bundle.only_reads() && !is_full(multi);
   if (!has_room || !connection.tally_slots.empty() || connection.failed_count > 0) return 0;
   const std::optional<WholeTransaction> whole = read_whole_transaction(
       multi, input, parts_.config.thresholds.bundle_bytes_max - bundle.command().size());

@@ -48,7 +48,7 @@ class BundleSender {
   void on_done(RedisConnection& first, const Client::Done& done);
 
  private:
-  bool is_full(const RedisConnection& connection) const;
+  bool is_full(const RedisCall& next) const;
   size_t pick_combinable();
   bool start_request(std::span<const uint32_t> senders, std::string_view command);
   void fail(RedisConnection& connection, std::string_view error);

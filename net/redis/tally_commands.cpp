@@ -9,6 +9,7 @@
 #include <span>
 #include <utility>
 
+#include "core/counter/marks.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "net/redis/errors.h"
@@ -135,7 +136,10 @@ std::string parse(RedisVerb verb, std::span<const std::string_view> arguments,
     // With a session, a client can later look up this increment by its sequence number. Store a
     // hash of the counter's name, so that a lookup with the wrong name can be rejected.
     increment.wants_name_hash = session.has_value();
-    execute.command = increment_command(increment);
+    execute.fallback = increment_command(increment);
+    std::string marked;
+    append_mark(CounterMark::kKeep, marked);
+    execute.command = Bytes::short_lived(marked.append(execute.fallback.view()));
   } else if (increment.lower || increment.upper) {
     return std::string(kTallySyntaxError);
   }

@@ -131,7 +131,7 @@ std::vector<ServerOption> make_table() {
       {.name = "redis_users",
        .value = "FILE",
        .help = "Read the users of the Redis port and their passwords from this file, which is "
-               "written like a Redis ACL file",
+               "written like a Redis ACL file. Needs --tls or --insecure",
        .member = &Options::redis_users},
       {.name = "tls",
        .value = "DIR",
@@ -245,12 +245,12 @@ std::vector<ServerOption> make_table() {
        .value = "BYTES",
        .help = "The size of each log file. With several groups, this size is divided among them",
        .member = &Options::segment_bytes,
-       .value_min = kSegmentBytesMin,
+       .value_min = kLargeBlockSegmentBytesMin,
        .value_max = kSegmentBytesMax},
       {.name = "confirm_syncs",
        .value = "",
-       .help = "Sync twice before each acknowledgement, so that even a newest write that reads as "
-               "zeros after a power loss is noticed and repaired. Writes take twice as long",
+       .help = "Sync twice before each acknowledgement, so that the loss of the newest write is "
+               "noticed even if its copy is lost too. Writes take twice as long",
        .member = &Options::confirms_syncs},
       {.name = "snapshot_log_bytes",
        .value = "BYTES",
@@ -689,6 +689,13 @@ std::string options_error(const ServerOptions& options, const OptionPositions& p
   if (error.empty()) error = with_option_name("redis_advertise", redis_advertise_error(options));
   if (error.empty() && !options.redis_users.empty() && options.redis_listen.empty()) {
     error = with_option_name("redis_users", "this option needs --redis-listen, too");
+  }
+  if (error.empty() && !options.redis_users.empty() && options.tls.empty() && !options.insecure) {
+    error = with_option_name(
+        "redis_users",
+        "passwords guard only the Redis port, so anybody who can connect could read and change all "
+        "data with tallyctl. Give this node certificates with --tls DIR (./dev certs makes them), "
+        "or accept this with --insecure");
   }
   return error;
 }

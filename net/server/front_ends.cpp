@@ -41,6 +41,7 @@ std::string FrontEnds::start_records(const ListenAddress& address,
       .connection_count_max = std::min(options_.connection_count_max, kHttpConnectionsMax),
       .credentials = port_.config().credentials,
       .allows_plain = options_.insecure,
+      .loopback_address = address.candidates.front().is_loopback() ? address.text : "",
       .kind = kOfClient,
       .thresholds = options_.thresholds};
   const uint64_t seed = platform_.random_word();

@@ -236,9 +236,10 @@ std::string GroupDirectory::ignore(uint64_t checksum) const {
     log_("info", "restore ignored: this node has used its data directory before");
     return {};
   }
-  log_("warning", fmt::format("--restore ignored: {} keeps its data, which does not come from {}. "
-                              "To restore that backup, start all nodes with empty directories",
-                              path_, options_.restore));
+  log_("warning",
+       fmt::format("--restore fills only other groups: {} keeps its data, which does not "
+                   "come from {}",
+                   path_, options_.restore));
   return {};
 }
 

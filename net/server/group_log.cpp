@@ -1,6 +1,7 @@
 #include "net/server/group_log.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "net/server/readiness.h"
 
@@ -80,6 +81,17 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
     // the problem is solved, and the status should stop showing it.
     obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
   }
+}
+
+void GroupLog::on_missing_founders(const std::vector<NodeId>& missing) {
+  if (missing == missing_founders_) return;
+  missing_founders_ = missing;
+  std::vector<uint64_t> ids;
+  for (const NodeId id : missing) ids.push_back(id.value());
+  if (missing.empty()) return line("info", "all first members have met");
+  event(fmt::format(
+      "waiting for node{} {}: a cluster is founded only when all its first members have met",
+      missing.size() == 1 ? "" : "s", fmt::join(ids, ", ")));
 }
 
 void GroupLog::add_to(net::Status& status, Time now) const {

@@ -24,6 +24,8 @@ class GroupLog {
   void event(const std::string& text) { logger_.event(prefix_ + text); }
   // Call this after each step of `node`.
   void on_step(Time at, const Node& node, const Wal& wal, const GroupDirectory& directory);
+  // Names the founders that the node waits for, if they are others than at the last call.
+  void on_missing_founders(const std::vector<NodeId>& missing);
   // Says in `status` why the node has lately failed to use an entry or a snapshot of the leader.
   void add_to(net::Status& status, Time now) const;
 
@@ -32,6 +34,7 @@ class GroupLog {
   const ServerOptions& options_;
   const std::string prefix_;
   std::string snapshot_damage_;  // the last one that was logged
+  std::vector<NodeId> missing_founders_;
   std::string obstacle_;
   Time obstacle_until_ = Time::min();
 };

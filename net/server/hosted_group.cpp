@@ -10,6 +10,7 @@
 #include "core/counter/counters.h"
 #include "core/counter/operations.h"
 #include "core/records/records.h"
+#include "core/records/request.h"
 #include "net/server/group_observer.h"
 #include "net/server/node_commands.h"
 #include "net/server/node_status.h"
@@ -44,6 +45,21 @@ bool has_several_operations(const ClientRequest& request) {
   // error message.
   if (is_malformed) return false;
   return !rest.empty();  // take_operation() has removed the first operation
+}
+
+// Applies resolve_all_selector() to the command or query of a request for records.
+std::string resolve_selector(ClientRequest& request) {
+  if (auto* query = std::get_if<QueryRequest>(&request.operation)) {
+    return resolve_all_selector(query->query);
+  }
+  auto* execute = std::get_if<ExecuteRequest>(&request.operation);
+  auto* once = std::get_if<ExecuteOnceRequest>(&request.operation);
+  if (execute == nullptr && once == nullptr) return {};
+  Bytes& command = execute != nullptr ? execute->command : once->command;
+  std::string text(command.view());
+  std::string error = resolve_all_selector(text);
+  if (text != command.view()) command = Bytes::short_lived(text);
+  return error;
 }
 
 // A follower may miss its own removal, and see only that the others refuse it.
@@ -330,6 +346,7 @@ std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !held_requests_.empty());
   log_.on_step(at, *node_, *wal_, directory_);
+  log_.on_missing_founders(transport_->missing_founders());
   readiness_.on_writes(node_->last_output().persist_number, node_->durable_persist_number(), at);
   readiness_.watch_commits(node_->raft(), at);
   for (const Note& note : node_->last_notes()) {
@@ -467,6 +484,10 @@ void HostedGroup::on_envelope(Envelope&& envelope) {
     return refuse(envelope, Outcome::kRejected, Reason::kBadRequest,
                   "a command may change only one counter; to change several at once, use MULTI and "
                   "EXEC at the Redis port");
+  }
+  if (from_client && has_records()) {
+    const std::string error = resolve_selector(std::get<ClientRequest>(envelope.message));
+    if (!error.empty()) return refuse(envelope, Outcome::kRejected, Reason::kBadRequest, error);
   }
   if (from_client) ++unanswered_count_;
   submit_or_hold_request(std::move(envelope));

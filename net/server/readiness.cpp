@@ -1,6 +1,7 @@
 #include "net/server/readiness.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
@@ -74,6 +75,10 @@ void Readiness::judge(const Raft& raft, Duration election_timeout, Time now,
 std::string Readiness::problem(const net::Status& status) const {
   if (status.role() == "waiting") return "the node is waiting to be added to its group";
   if (status.role() == "removed") return "the node is no member of its group";
+  if (!status.missing_founders().empty()) {
+    return fmt::format("the cluster is founded when all its first members have met; missing: {}",
+                       fmt::join(status.missing_founders(), ", "));
+  }
   if (const uint64_t seconds = status.disk_stalled_seconds()) {
     return fmt::format("the disk has not finished a write for {} seconds", seconds);
   }

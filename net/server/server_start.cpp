@@ -258,7 +258,23 @@ std::string Server::load_backup() {
   const auto is_unused = [](const auto& group) { return group->directory().is_unused(); };
   LoadedBackup backup;
   if (!options_.restore.empty() && std::ranges::none_of(groups_, is_unused)) {
-    backup.checksum = backup_checksum(platform_, options_.restore);
+    // Once it is restored, the file may be deleted while the flag stays.
+    const std::optional<uint64_t> checksum = backup_checksum(platform_, options_.restore);
+    const auto comes_from_it = [&](const auto& group) {
+      const uint64_t own = group->node_file().restored_from();
+      return own != 0 && own == checksum.value_or(own);
+    };
+    if (std::ranges::none_of(groups_, comes_from_it)) {
+      return fmt::format(
+          "--restore: nothing was restored, because {} has data already, which does not come from "
+          "{}{}. To restore a backup, start all nodes with empty directories. To keep the data, "
+          "leave --restore out",
+          options_.data_directory, options_.restore,
+          !checksum        ? " (there is no such file)"
+          : *checksum == 0 ? " (it cannot be read as a backup)"
+                           : "");
+    }
+    backup.checksum = checksum.value_or(0);
   } else if (!options_.restore.empty()) {
     backup = tally::load_backup(platform_, options_.restore, machines,
                                 [this](const std::string& text) { log("info", text); });

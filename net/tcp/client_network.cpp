@@ -20,6 +20,18 @@ IdentityClaim claim_in(const net::HelloReply& reply) {
           reply.all_know_identities()};
 }
 
+IdentityClaim claim_with_addresses(const std::string& address, const net::HelloReply& reply) {
+  IdentityClaim claim = claim_in(reply);
+  claim.address = address;
+  claim.was_added = reply.was_added();
+  for (const net::HelloReply::Neighbour& neighbour : reply.neighbours()) {
+    if (neighbour.is_no_member()) continue;
+    claim.member_addresses.insert(claim.member_addresses.end(), neighbour.addresses().begin(),
+                                  neighbour.addresses().end());
+  }
+  return claim;
+}
+
 }  // namespace
 
 ClientNetwork::ClientNetwork(Platform& platform, const std::string& cluster,
@@ -145,11 +157,13 @@ bool ClientNetwork::choose_identity(bool is_patient) {
   if (!identity_->must_choose()) return true;
   std::vector<IdentityClaim> claims;
   bool has_pending = false;
+  std::vector<std::string> asked;
   for (const Link& link : links_) {
-    if (link.reply) claims.push_back(claim_in(*link.reply));
+    asked.push_back(link.address);
+    if (link.reply) claims.push_back(claim_with_addresses(link.address, *link.reply));
     has_pending = has_pending || (!link.reply && link.connection->is_open());
   }
-  return identity_->choose(claims, links_.size(),
+  return identity_->choose(claims, asked,
                            has_pending && is_patient && platform_.now() < patient_until_);
 }
 
@@ -260,7 +274,7 @@ void ClientNetwork::on_accepted(Link& link, const net::HelloReply& reply) {
     return;
   }
   // The node has learned more about the identity since it was admitted.
-  if (identity_->must_choose()) identity_->choose({claim_in(reply)}, 1, /*may_wait=*/false);
+  identity_->learn(reply.identity());
   if (identity_->admit(claim_in(reply))) return;
   link.connection->close();
   on_broken(*link.connection, identity_->objection(reply.identity()));

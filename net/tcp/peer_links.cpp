@@ -515,7 +515,6 @@ void PeerLinks::add_status(net::Status& status) const {
     if (!out.connected()) {
       out.set_refused_because(peer.verdict.error);
       out.set_refused_as(peer.verdict.refusal);
-      out.set_has_other_directory(peer.verdict.has_other_directory);
     }
     out.set_dropped_messages(peer.dropped_count);
     for (const Link& link : peer.lanes) {

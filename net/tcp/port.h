@@ -102,8 +102,7 @@ class PortUser {
   struct Verdict {
     net::Refusal refusal = net::REFUSAL_NONE;
     std::string error;
-    uint64_t directory_id = 0;         // sent only with REFUSAL_LEFT_BEHIND (see net/tcp/net.proto)
-    bool has_other_directory = false;  // see Status.Peer
+    uint64_t directory_id = 0;  // sent only with REFUSAL_LEFT_BEHIND (see net/tcp/net.proto)
   };
 
   virtual ~PortUser() = default;

@@ -57,6 +57,39 @@ void Transport::add_status(net::Status& status) const {
   status.set_identity(node_file_.group_identity());
   port_.add_status(status);
   links_.add_status(status);
+  for (const NodeId id : missing_founders()) status.add_missing_founders(id.value());
+}
+
+// ---- Founding
+//
+// A founder with data knows the directories of all others, and refuses one that was emptied. So a
+// founder that all others accept does not found a second cluster.
+
+std::vector<NodeId> Transport::missing_founders() const {
+  if (!node_file_.awaits_founders()) return {};
+  std::vector<NodeId> missing = node_file_.voters();
+  std::erase_if(missing, [&](NodeId id) {
+    return id == config_.identity.node_id || links_.is_accepted_by(id);
+  });
+  return missing;
+}
+
+void Transport::on_outbound_message(Outbound& outbound, const net::NetMessage& message) {
+  links_.on_message(outbound, message);
+  if (node_file_.awaits_founders() && missing_founders().empty()) node_file_.end_founding({});
+}
+
+// A peer that awaits nobody speaks for all, so that a founded group needs only a majority.
+void Transport::follow_founding(NodeId peer, const net::LogProgress& progress) {
+  if (progress.awaits_founders() || !links_.is_accepted_by(peer)) return;
+  std::vector<Member> founders;
+  for (const net::Member& each : progress.founders()) {
+    const Member& founder = founders.emplace_back(from_message(each));
+    const bool is_replaced = founder.id == config_.identity.node_id && founder.directory_id != 0 &&
+                             founder.directory_id != config_.identity.directory_id;
+    if (is_replaced) return;
+  }
+  node_file_.end_founding(founders);
 }
 
 // ---- Sending ----
@@ -70,6 +103,10 @@ void Transport::broadcast_log_progress(uint64_t batch, net::LogProgress progress
   progress.set_batch(batch);
   progress.set_batch_proof(node_file_.sign_batch_count(batch));
   roster_.fill_in(progress);
+  progress.set_awaits_founders(!node_file_.has_stored_founding());
+  for (const Member& founder : node_file_.founders()) {
+    if (!progress.awaits_founders()) *progress.add_founders() = to_message(founder);
+  }
   net::NetMessage message;
   *message.mutable_log_progress() = std::move(progress);
   links_.broadcast(message);
@@ -94,7 +131,7 @@ void Transport::on_time(Time now) {
 }
 
 bool Transport::is_deliverable(const Envelope& envelope) const {
-  return node_file_.has_stored_peer(node_of(envelope.from));
+  return node_file_.has_stored_founding() && node_file_.has_stored_peer(node_of(envelope.from));
 }
 
 void Transport::deliver_deferred() {
@@ -150,6 +187,7 @@ void Transport::fill_in_neighbours(net::HelloReply& reply) const {
   for (auto& [id, neighbour] : neighbours) {
     if (reply.neighbours_size() == static_cast<int>(2 * kMembersMax)) break;
     neighbour.set_id(id.value());
+    neighbour.set_is_no_member(!roster_.is_member(id));
     *reply.add_neighbours() = std::move(neighbour);
   }
 }
@@ -171,8 +209,7 @@ Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
                        hello.newest_wire_version() >= kFirstVersionWithIdentities;
   if (applies && applicants_.size() < kMembersMax) applicants_.insert(id);
   return {refusal, refusal_text(hello, refusal, node_file_, config_.kind),
-          refusal == net::REFUSAL_LEFT_BEHIND ? config_.identity.directory_id : 0,
-          admission_.has_other_directory(hello)};
+          refusal == net::REFUSAL_LEFT_BEHIND ? config_.identity.directory_id : 0};
 }
 
 void Transport::on_handshake_checked(NodeId id, const Verdict& verdict) {
@@ -202,7 +239,8 @@ bool Transport::on_net_message(const Sender& sender, const net::NetMessage& mess
                                        {progress.batch(), progress.batch_proof()});
     roster_.add_report(sender.peer, progress.members_index(), progress.members());
     links_.update_peers();
-    owner_.on_progress(sender.peer, progress);
+    if (node_file_.awaits_founders()) follow_founding(sender.peer, progress);
+    if (!node_file_.awaits_founders()) owner_.on_progress(sender.peer, progress);
     return true;
   }
   return clients_.answer(sender, message, reply);

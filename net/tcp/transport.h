@@ -91,6 +91,8 @@ class Transport final : public Network, private PortUser {
   // Returns true if a peer has started, lost its connection, or got other members since the last
   // call. A connection that keeps breaking counts only the first time.
   bool take_peer_change() { return std::exchange(has_peer_change_, false); }
+  // Returns the first members that this node must still meet (net/identity/README.md, rule 3).
+  std::vector<NodeId> missing_founders() const;
   // Adds information about the connections and the peers to `status`.
   void add_status(net::Status& status) const;
   const PeerLinks& links() const { return links_; }
@@ -106,13 +108,12 @@ class Transport final : public Network, private PortUser {
   void on_inbound_broken(NodeId peer) override;
   size_t client_frame_bytes_max() const override { return config_.client_frame_bytes_max; }
   void on_outbound_connected(Outbound& outbound) override { links_.on_connected(outbound); }
-  void on_outbound_message(Outbound& outbound, const net::NetMessage& message) override {
-    links_.on_message(outbound, message);
-  }
+  void on_outbound_message(Outbound& outbound, const net::NetMessage& message) override;
   void on_outbound_broken(Outbound& outbound, const std::string& why) override {
     links_.on_broken(outbound, why);
   }
 
+  void follow_founding(NodeId peer, const net::LogProgress& progress);
   void fill_in_neighbours(net::HelloReply& reply) const;
   bool is_deliverable(const Envelope& envelope) const;
   void deliver_deferred();
@@ -128,7 +129,8 @@ class Transport final : public Network, private PortUser {
   ClientGate clients_;
   PeerLinks links_;
   // Messages from peers whose data directories the file NODE does not name durably yet. If this
-  // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped.
+  // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped. A
+  // node that awaits other founders defers all messages, and so neither votes nor wins an election.
   std::vector<Envelope> deferred_;
   std::set<NodeId> applicants_;  // callers without a cluster; only clients of 0.3.0 ask for them
   bool needs_leader_ = true;

@@ -55,8 +55,6 @@ constexpr PlainWords kFaultWords[] = {
 
 constexpr PlainWords kExcuseWords[] = {
     {"damage_spares_quorum", "a disk was not damaged, so that a quorum of intact disks remains"},
-    {"last_batch_lost", "a damaged last batch looked like a torn write, and was lost"},
-    {"last_batch_given_back", "damage to a last batch was undone, as no quorum had its entries"},
     {"batch_and_markers_given_back",
      "damage that had erased a log's end without a trace was undone"},
     {"last_trace_kept", "a file was spared, as the only evidence of a lost file"},

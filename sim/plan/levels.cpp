@@ -76,7 +76,7 @@ void draw_server(const ParamDrawer& drawer, Params& params) {
   }
 
   Params::Raft& raft = *params.mutable_raft();
-  raft.set_feature_level(drawer.one_of("raft.feature_level", {2, 3, 3, 3}));
+  raft.set_feature_level(drawer.one_of("raft.feature_level", {2, 3, 4, 4}));
   // Every piece of a snapshot costs several events here.
   raft.set_snapshot_piece_bytes(std::max<int64_t>(200, raft.snapshot_piece_bytes()));
   raft.set_snapshot_bytes(std::max<int64_t>(300, raft.snapshot_bytes()));

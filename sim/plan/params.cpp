@@ -47,9 +47,9 @@ void draw_raft(const ParamDrawer& drawer, Params::Level level, Params::Raft& raf
   raft.set_entry_increments(drawer.one_of("raft.entry_increments", {1, 2, 256, 256}));
   raft.set_priority_ms(election_ms * drawer.one_of("raft.priority_ms", {0, 0, 0, 0, 5, 40}));
   raft.set_limits_ms(election_ms * drawer.one_of("raft.limits_ms", {0, 0, 0, 10}));
-  raft.set_feature_level(drawer.one_of("raft.feature_level", {1, 2, 3}));
+  raft.set_feature_level(drawer.one_of("raft.feature_level", {1, 2, 3, 4}));
   raft.set_old_nodes(drawer.one_of("raft.old_nodes", {0, 0, 0, 0, 0, 1, 2, 9}));
-  raft.set_old_feature_level(drawer.between("raft.old_feature_level", 1, 2));
+  raft.set_old_feature_level(drawer.between("raft.old_feature_level", 1, 3));
   raft.set_lease_ms(election_ms * drawer.one_of("raft.lease_ms", {0, 0, 0, 0, 0, 0, 40, 100}) /
                     100);
 }
@@ -251,7 +251,7 @@ void expire_during_snapshots(Params& params) {
   faults.set_length_ms_max(4 * params.raft().election_timeout_ms());
   stop_automatic_snapshots(*params.mutable_raft());
   params.mutable_raft()->set_snapshot_piece_bytes(1);
-  params.mutable_raft()->set_feature_level(3);
+  params.mutable_raft()->set_feature_level(4);
   Params::Workload& workload = *params.mutable_workload();
   workload.set_session_timeout_ms(2 * params.raft().election_timeout_ms());
   workload.set_idle_percent(5);

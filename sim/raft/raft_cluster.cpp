@@ -234,7 +234,7 @@ void RaftCluster::begin_liveness() {
 // run. These nodes must then show that they can commit entries again.
 std::vector<int64_t> RaftCluster::nodes_to_heal() const {
   const RunSpec& spec = run_.spec;
-  if (needs_all_nodes()) return all_nodes(spec.params);
+  if (needs_all_nodes() || !is_founded()) return all_nodes(spec.params);
   return spec.healed.empty() ? draw_healed(spec.seed, spec.params) : spec.healed;
 }
 

@@ -87,6 +87,8 @@ class RaftCluster : public Cluster {
   virtual std::map<std::string, uint64_t> reached() const { return {}; }
   // Returns true if the system works only while all its nodes are running, and not just a majority.
   virtual bool needs_all_nodes() const { return false; }
+  // Returns false while a group has never had a leader, if its first members must all meet first.
+  virtual bool is_founded() const { return true; }
 
   // Returns true if `host` should receive this packet. Returns false if a real node would refuse
   // the connection, for example because the sender's disk was wiped.

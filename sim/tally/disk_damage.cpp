@@ -39,9 +39,13 @@ std::vector<Range> aimed_ranges(const SimDisk& disk, Fault::Aim aim, std::string
     } else if (number) {
       const std::vector<ScannedBatch> batches = scan_segment(*number, bytes).batches;
       if (batches.empty()) continue;
-      const uint64_t begin = aim == Fault::NEWEST_WRITE ? batches.back().begin() : 0;
+      const ScannedBatch& last = batches.back();
+      const uint64_t begin = aim == Fault::NEWEST_WRITE ? last.begin() : 0;
       if (aim == Fault::NEWEST_WRITE) ranges.clear();
-      ranges.push_back({file, begin, batches.back().end().offset - begin});
+      ranges.push_back({file, begin, last.end().offset - begin});
+      if (aim == Fault::NEWEST_WRITE && last.copy_offset != 0) {
+        ranges.push_back({file, last.copy_offset, ranges.back().bytes});
+      }
     } else if (aim == Fault::DATA) {
       ranges.push_back({file, 0, bytes.find_last_not_of('\0') + 1});
     }

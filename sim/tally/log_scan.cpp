@@ -18,6 +18,30 @@ bool read_body(std::string_view rest, ScannedBatch& batch) {
   return for_each_record(rest.substr(0, batch.header.body_bytes), add) == batch.header.body_bytes;
 }
 
+// Adds the batch that follows `marker` as a whole copy, if there is one.
+void add_copy(std::string_view bytes, const Marker& marker, std::vector<ScannedBatch>& batches) {
+  RecordView copy;
+  RecordView first;
+  size_t consumed = 0;
+  ScannedBatch batch;
+  batch.copy_offset = marker.position.offset + kMarkerRecordBytes;
+  if (read_record(bytes.substr(batch.copy_offset), copy, consumed) != RecordStatus::kOk ||
+      copy.type != RecordType::kCopy ||
+      read_record(copy.payload, first, consumed) != RecordStatus::kOk ||
+      !to_batch_header(first, batch.header) || batch.header.position != marker.end() ||
+      !read_body(copy.payload.substr(consumed), batch)) {
+    return;
+  }
+  const auto place = std::ranges::find_if(
+      batches, [&](const ScannedBatch& each) { return each.header.position >= marker.end(); });
+  batch.is_only_copy = place == batches.end() || place->header.position != marker.end();
+  if (batch.is_only_copy) {
+    batches.insert(place, std::move(batch));
+  } else {
+    place->copy_offset = batch.copy_offset;
+  }
+}
+
 }  // namespace
 
 ScannedSegment scan_segment(uint64_t number, std::string_view bytes) {
@@ -46,6 +70,7 @@ ScannedSegment scan_segment(uint64_t number, std::string_view bytes) {
       found.markers.push_back(marker);
     }
   }
+  for (const Marker& marker : found.markers) add_copy(bytes, marker, found.batches);
   return found;
 }
 

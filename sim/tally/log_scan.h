@@ -11,13 +11,15 @@
 
 namespace tally::sim {
 
-// A batch whose records are all valid.
+// A batch whose records are all valid, in its own place or in its copy.
 struct ScannedBatch {
   BatchHeader header;
   std::vector<Entry> entries;
   bool has_hard_state = false;
   bool has_reset = false;
   bool completes_repair = false;
+  uint64_t copy_offset = 0;  // 0: it has no whole copy
+  bool is_only_copy = false;
 
   bool begins_segment() const { return header.position.offset == kSegmentRecordBytes; }
   // Where the write of this batch began: at the segment's header, if it is the first one.

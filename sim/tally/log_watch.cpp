@@ -22,9 +22,6 @@ bool is_cut_short(std::string_view segment) {
          segment.size() < header.file_bytes;
 }
 
-}  // namespace
-namespace {
-
 int bit_count(std::string_view bytes) {
   int bits = 0;
   for (const char byte : bytes) bits += std::popcount(static_cast<uint8_t>(byte));
@@ -55,42 +52,51 @@ bool looks_torn(std::string_view file, const ScannedBatch& batch) {
 std::string LogWatch::name() const { return fmt::format("n{}", host_ + 1); }
 
 uint64_t LogWatch::on_synced(std::string_view bytes) {
-  bool needs_marker = confirms_syncs_;
+  std::optional<Marker> marker;
+  bool has_copy = false;
+  bool has_vote = false;
   BatchHeader batch;
   uint64_t batch_end = UINT64_MAX;
   for_each_record(bytes, [&](size_t offset, const RecordView& record) {
-    if (Marker marker; to_marker(record, marker)) on_marker_synced(marker);
+    if (Marker found; to_marker(record, found)) marker = found;
     if (to_batch_header(record, batch)) batch_end = offset + kBatchRecordBytes + batch.body_bytes;
-    needs_marker |= record.type == RecordType::kHardState;
-    return record.type == RecordType::kSegment || record.type == RecordType::kBatch;
+    has_copy |= record.type == RecordType::kCopy;
+    has_vote |= record.type == RecordType::kHardState;
+    return record.type == RecordType::kSegment || record.type == RecordType::kBatch || marker;
   });
+  if (marker) on_slot_synced(*marker, has_copy);
   // A full disk may have taken only a part of the batch.
-  if (batch_end > bytes.size()) return 0;
-  // The first batch after a start is confirmed, and its marker covers the batch before it, too.
-  const bool follows_marker = batch.position.offset > kSegmentRecordBytes && !has_unmarked_start_;
-  if (follows_marker && marked_end_ < batch.position) {
-    oracles_.violate(Oracle::kDurability, "a batch has no marker after the next sync",
-                     fmt::format("{} has synced batch {}, but no marker names the batch before it",
-                                 name(), batch.number));
-  }
+  if (batch_end > bytes.size() || std::ranges::count(restored_, batch.position) > 0) return 0;
   synced_batch_ = batch;
-  awaits_marker_ |= needs_marker;
+  has_synced_vote_ = has_vote;
+  awaited_slot_count_ = has_vote || confirms_syncs_ ? 2 : 1;
   awaits_bookmark_ |= batch.position.offset == kSegmentRecordBytes;
-  if (awaits_marker_ || awaits_bookmark_) {
-    unconfirmed_ += bytes;
-  } else {
-    oracles_.on_disk_synced(host_, bytes);
-  }
+  unconfirmed_ += bytes;
   return batch.number;
 }
 
-void LogWatch::on_marker_synced(const Marker& marker) {
-  marked_end_ = std::max(marked_end_, marker.end());
+void LogWatch::on_slot_synced(const Marker& marker, bool has_copy) {
+  if (has_copy) {
+    // A torn write of this slot must leave the batch before with a marker or a copy.
+    const bool replaces_needed_copy = marker.position == copied_at_ &&
+                                      marked_batch_ < copied_batch_ &&
+                                      copied_batch_ != synced_batch_.number;
+    if (marker.end() < synced_batch_.position || replaces_needed_copy) {
+      oracles_.violate(Oracle::kDurability, "a batch has no marker after the next sync",
+                       fmt::format("{} has copied batch {}, but a power loss could have left the "
+                                   "batch before it without a marker and without a copy",
+                                   name(), synced_batch_.number));
+    }
+    copied_batch_ = synced_batch_.number;
+    copied_at_ = marker.position;
+  }
   marked_batch_ = std::max(marked_batch_, marker.batch);
   has_unmarked_start_ = false;
-  if (!awaits_marker_ || marker.hard_state != synced_batch_.hard_state) return;
-  marked_vote_batch_ = synced_batch_.number;
-  awaits_marker_ = false;
+  const bool protects_batch =
+      marker.batch >= synced_batch_.number || (!confirms_syncs_ && (has_copy || has_synced_vote_));
+  if (awaited_slot_count_ == 0 || !protects_batch) return;
+  if (marker.hard_state != synced_batch_.hard_state) return;
+  --awaited_slot_count_;
   maybe_confirm();
 }
 
@@ -103,7 +109,7 @@ void LogWatch::on_directory_changed() {
 }
 
 void LogWatch::maybe_confirm() {
-  if (awaits_marker_ || awaits_bookmark_) return;
+  if (awaited_slot_count_ > 0 || awaits_bookmark_) return;
   oracles_.on_disk_synced(host_, unconfirmed_);
   unconfirmed_.clear();
 }
@@ -123,7 +129,7 @@ void LogWatch::on_send(const Message& message) {
 
 void LogWatch::on_new_disk() {
   marked_batch_ = 0;
-  marked_vote_batch_ = 0;
+  copied_batch_ = 0;
   lost_index_ = LogIndex(0);
 }
 
@@ -150,74 +156,68 @@ void LogWatch::before_start() {
   // The node will do the same first. It makes the media equal to what the node reads.
   disk_.lock();
   unconfirmed_.clear();
-  awaits_marker_ = false;
+  awaited_slot_count_ = 0;
+  copied_at_ = {};
   awaits_bookmark_ = true;
   while (disk_.was_ever_damaged() && settle_unnoticeable_damage()) {
   }
   const LogEnd end = find_log_end(/*is_undamaged=*/false);
-  marked_end_ = {};
+  LogPosition marked_end;
   for (const Marker& marker : end.segment.markers) {
-    marked_end_ = std::max(marked_end_, marker.end());
+    marked_end = std::max(marked_end, marker.end());
     marked_batch_ = std::max(marked_batch_, marker.batch);
   }
-  has_unmarked_start_ = !end.file.empty() && marked_end_ < end.segment.batches.back().end();
+  has_unmarked_start_ = !end.file.empty() && marked_end < end.segment.batches.back().end();
+  restored_.clear();
+  for (const ScannedBatch& batch : end.segment.batches) {
+    if (batch.is_only_copy) restored_.push_back(batch.header.position);
+  }
 }
 
-// Deals with damaged batches that look torn, and of whose sync no proof is left. Returns true if it
-// has left some of them lost, which may expose the batch before them.
+// Deals with damaged batches that look torn, and of which neither a copy nor a proof of their sync
+// is left. Returns true if it has left one of them lost, which may expose the batch before it.
 bool LogWatch::settle_unnoticeable_damage() {
   LogEnd end = find_log_end(/*is_undamaged=*/true);
   if (end.file.empty()) return false;
-  const std::string written = disk_.undamaged(end.file);
   const std::string_view media = *disk_.media(end.file);
+  const std::vector<ScannedBatch> left = scan_segment(*segment_number(end.file), media).batches;
   std::vector<ScannedBatch>& batches = end.segment.batches;
-  batches.erase(batches.begin(), std::ranges::find_if(batches, [&](const ScannedBatch& batch) {
-                  const uint64_t bytes = batch.end().offset - batch.begin();
-                  return batch.end() > end.proven &&
-                         written.compare(batch.begin(), bytes, media, batch.begin(), bytes) != 0;
-                }));
+  const auto is_gone = [&](const ScannedBatch& batch) {
+    const bool lacks_header =
+        batch.begins_segment() && disk_.undamaged(end.file).compare(0, kSegmentRecordBytes, media,
+                                                                    0, kSegmentRecordBytes) != 0;
+    return batch.end() > end.proven &&
+           (lacks_header || std::ranges::count(left, batch.end(), &ScannedBatch::end) == 0);
+  };
+  batches.erase(batches.begin(), std::ranges::find_if(batches, is_gone));
   if (std::ranges::none_of(batches, [&](const auto& batch) { return looks_torn(media, batch); })) {
     return false;
   }
   const ScannedBatch& batch = batches.front();
   const uint64_t number = batch.header.number;
-  const std::string what = fmt::format("batch {} of {}, in {} at offset {},", number, name(),
-                                       end.file, batch.header.position.offset);
+  // A vote has markers of its own, from which the node recovers it.
   const auto has_vote = [&](const Marker& marker) {
-    return marker.hard_state == batch.header.hard_state;
+    return batch.has_hard_state && marker.hard_state == batch.header.hard_state;
   };
-  const bool is_vote_erased =
-      number == marked_vote_batch_ && std::ranges::none_of(end.segment.markers, has_vote);
-  if (number <= marked_batch_ || is_vote_erased || batches.size() > 1) {
-    oracles_.excuse(excuse::kBatchAndMarkersGivenBack,
-                    what + " is erased, and so are its markers: the simulator undoes this");
-  } else if (was_never_acknowledged(batch, written)) {
-    const bool has_entries = !batch.entries.empty();
-    oracles_.forget_unacknowledged(host_, batch.has_reset ? LogIndex(1)
-                                          : has_entries   ? batch.entries.front().index
-                                                          : LogIndex(0));
-    disk_.accept_damage(end.file, batch.begin(), batch.end().offset);
-    return true;
-  } else if (try_lose(batch)) {
-    oracles_.excuse(excuse::kLastBatchLost, what + " has no marker and looks torn, so it is lost");
-    disk_.accept_damage(end.file, batch.begin(), batch.end().offset);
-    return true;
-  } else {
+  const bool is_copy_erased =
+      number == copied_batch_ && std::ranges::none_of(end.segment.markers, has_vote);
+  if (number <= marked_batch_ || is_copy_erased || batches.size() > 1) {
     oracles_.excuse(
-        excuse::kLastBatchGivenBack,
-        what + " has no marker and looks torn, but is needed: the simulator undoes this");
+        excuse::kBatchAndMarkersGivenBack,
+        fmt::format("batch {} of {}, in {} at offset {}, is erased, and so are its slots: the "
+                    "simulator undoes this",
+                    number, name(), end.file, batch.header.position.offset));
+    disk_.undo_damage(end.file, batch.begin());
+    return false;
   }
-  disk_.undo_damage(end.file, batch.begin());
-  return false;
-}
-
-// Returns true if losing `batch` breaks no promise, because it is empty, or because a correct node
-// would have waited for its marker. A vote has markers of its own, from which the node recovers it.
-// REQUIRES: no marker of the batch was ever durable.
-bool LogWatch::was_never_acknowledged(const ScannedBatch& batch, std::string_view written) const {
-  return confirms_syncs_ || batch.has_hard_state || batch.begins_segment() ||
-         batch.header.body_bytes == 0 ||
-         fewest_bits_in_a_sector(written, batch.begin(), batch.end().offset) <= 1;
+  // No sync has covered a copy or a marker of the batch, so no correct node has acknowledged it.
+  const bool has_entries = !batch.entries.empty();
+  oracles_.forget_unacknowledged(host_, batch.has_reset ? LogIndex(1)
+                                        : has_entries   ? batch.entries.front().index
+                                                        : LogIndex(0));
+  disk_.accept_damage(end.file, batch.begin(), batch.end().offset);
+  if (batch.copy_offset != 0) disk_.lose_range(end.file, batch.copy_offset, kRecordHeaderBytes);
+  return true;
 }
 
 // Tells the oracles that the entries of `batch` are gone, unless that could break Raft's
@@ -227,6 +227,7 @@ bool LogWatch::try_lose(const ScannedBatch& batch) {
   if (!oracles_.try_lose_entries(host_, batch.entries)) return false;
   lost_index_ = batch.entries.back().index;
   marked_batch_ = std::min(marked_batch_, batch.header.number - 1);
+  copied_batch_ = std::min(copied_batch_, batch.header.number - 1);
   return true;
 }
 
@@ -244,6 +245,7 @@ std::string LogWatch::lose_newest_batch() {
     return {};
   }
   disk_.lose_range(end.file, batch.begin(), batch.end().offset - batch.begin());
+  if (batch.copy_offset != 0) disk_.lose_range(end.file, batch.copy_offset, kRecordHeaderBytes);
   const uint64_t segment = batch.header.position.segment;
   for (const Marker& marker : scan_segment(segment, disk_.undamaged(end.file)).markers) {
     if (marker.batch < batch.header.number) continue;

@@ -1,9 +1,9 @@
 // LogWatch follows the log on one host's disk. It has two jobs:
 //
-// - It checks the markers (storage/marker.h). Each batch must be marked by the next sync. A batch
-//   with a term or vote, and with disk.confirm_syncs every batch, counts as durable for the oracles
-//   only when its marker is. So does the end of a log that a restart has found without a marker.
-//   The first batch of a segment or of a process counts only when the bookmark names it.
+// - It checks the slots (storage/marker.h). A batch counts as durable for the oracles only when its
+//   copy or its marker is. A term or vote needs both slots, and with disk.confirm_syncs a copy is
+//   not enough. The end of a log that a restart has found without a marker needs one, too. The
+//   first batch of a segment or of a process counts only when the bookmark names it.
 // - Before a node starts, it looks for damage that no system could notice, and excuses exactly that
 //   (see sim/world/excuses.h). All other damage stays, and the node must report it.
 #pragma once
@@ -41,9 +41,8 @@ class LogWatch {
   // Call this when the host gets a new data directory.
   void on_new_disk();
 
-  // Makes the disk forget the newest batch and its markers, as if it had lied about their syncs.
-  // Returns a description for the trace, or "" if this is declined.
-  // REQUIRES: no node runs.
+  // Makes the disk forget the newest batch, its copy and its markers, as if it had lied about their
+  // syncs. Returns a description for the trace, or "" if this is declined. REQUIRES: no node runs.
   std::string lose_newest_batch();
   // Deletes `file`, with the same result and condition.
   std::string lose_file(const std::string& file);
@@ -60,11 +59,10 @@ class LogWatch {
     LogPosition proven;
   };
 
-  void on_marker_synced(const Marker& marker);
+  void on_slot_synced(const Marker& marker, bool has_copy);
   void maybe_confirm();
   LogEnd find_log_end(bool is_undamaged) const;
   bool settle_unnoticeable_damage();
-  bool was_never_acknowledged(const ScannedBatch& batch, std::string_view written) const;
   bool try_lose(const ScannedBatch& batch);
   std::string name() const;
 
@@ -72,15 +70,18 @@ class LogWatch {
   const bool confirms_syncs_;
   SimDisk& disk_;
   TallyOracles& oracles_;
-  // How far a durable marker has ever covered the log, and the number of that batch.
-  LogPosition marked_end_;
+  // The newest batch that a durable marker has ever named.
   uint64_t marked_batch_ = 0;
-  // The last synced batch, and the last one whose term and vote a durable marker has ever had.
-  BatchHeader synced_batch_;
-  uint64_t marked_vote_batch_ = 0;
-  // A batch that is synced, but does not count as durable before its marker and the bookmark are.
+  // The newest batch whose copy a sync has made durable, and the marker before that copy.
+  uint64_t copied_batch_ = 0;
+  LogPosition copied_at_;
+  // The batches that the start has found only in their copies. The node writes them again.
+  std::vector<LogPosition> restored_;
+  BatchHeader synced_batch_;  // the last one
+  bool has_synced_vote_ = false;
+  // A batch that is synced, but does not count as durable before its slots and the bookmark are.
   std::string unconfirmed_;
-  bool awaits_marker_ = false;
+  int awaited_slot_count_ = 0;
   bool awaits_bookmark_ = false;
   uint64_t lost_segment_ = 0;
   // True if the newest segment or the bookmark was deleted in that time.

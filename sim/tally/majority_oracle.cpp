@@ -126,6 +126,8 @@ void MajorityOracle::exclude_faults() {
 // which one has failed a write and none has served any since. Empty: there are none.
 std::vector<NodeId> MajorityOracle::unserving_majority() const {
   const RaftHosts& hosts = cluster_.raft_hosts();
+  const Params& params = run_.spec.params;
+  const int64_t size_min = cluster_.is_founded() ? 1 : params.nodes() - params.spares();
   HostSet failing = 0;
   HostSet idle = suspicion_->fit;
   for (const auto& host : hosts) {
@@ -142,7 +144,7 @@ std::vector<NodeId> MajorityOracle::unserving_majority() const {
     for (const auto& host : hosts) {
       if ((set & host_bit(host->number())) != 0) nodes.push_back(host->id());
     }
-    if (cluster_.oracles().is_quorum(nodes)) return nodes;
+    if (std::ssize(nodes) >= size_min && cluster_.oracles().is_quorum(nodes)) return nodes;
   }
   return {};
 }

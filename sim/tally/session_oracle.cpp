@@ -17,15 +17,9 @@
 namespace tally::sim {
 namespace {
 
-std::optional<uint64_t> use_by(const LogCommand& command) {
-  if (command.command.empty()) return std::nullopt;
-  return XXH3_64bits(command.command.data(), command.command.size());
-}
-
-// Decides a command whose number or key has had the use `first`, perhaps by the command itself.
-Reason decide_by_first_use(const LogCommand& command, std::optional<uint64_t> first) {
-  if (!first) return Reason::kNeverApplied;
-  return use_by(command).value_or(*first) == *first ? Reason::kNone : Reason::kOtherCommand;
+std::optional<uint64_t> hash_of_command(std::string_view command) {
+  if (command.empty()) return std::nullopt;
+  return XXH3_64bits(command.data(), command.size());
 }
 
 // Says which entries have used the key that is most likely to be miscounted: the last one that was
@@ -55,7 +49,18 @@ std::string suspect_key_text(const Log& log, LogIndex last) {
 uint64_t SessionOracle::print_of(const LogCommand& command) {
   return draw(static_cast<uint64_t>(command.kind), command.session.number,
               command.session.secret.low, command.sequence, command.key.low,
-              use_by(command).value_or(0));
+              hash_of_command(command.command).value_or(0));
+}
+
+SessionOracle::Use SessionOracle::use_by(const LogCommand& command) const {
+  return hash_of_command(machine_ != nullptr ? machine_->essence_of(command.command)
+                                             : command.command);
+}
+
+// Decides a command whose number or key has had the use `first`, perhaps by the command itself.
+Reason SessionOracle::decide_by_first_use(const LogCommand& command, Use first) const {
+  if (!first) return Reason::kNeverApplied;
+  return use_by(command).value_or(*first) == *first ? Reason::kNone : Reason::kOtherCommand;
 }
 
 bool SessionOracle::decides(LogIndex after, LogIndex last, uint64_t print, Reason reason) const {
@@ -70,7 +75,9 @@ void SessionOracle::after_apply(const Node& node, RaftOracles& oracles) {
   const Log& log = node.raft().log();
   const uint64_t id = node.raft().id().value();
   if (state.applied_index() <= index_ || log.base_index() > index_) return;
+  machine_ = &state.machine();
   while (index_ < state.applied_index()) apply_entry(log.at(index_ + 1));
+  machine_ = nullptr;
   if (state.key_count() != keys_.size()) {
     oracles.violate(
         Oracle::kSessions, "a key is remembered for too long, or not long enough",

@@ -75,12 +75,15 @@ class SessionOracle {
   };
 
   void apply_entry(const Entry& entry);
+  Use use_by(const LogCommand& command) const;
+  Reason decide_by_first_use(const LogCommand& command, Use first) const;
   void remove_expired();
   bool has_room_for(const LogCommand& command) const;
   Reason decide(const LogCommand& command);
-  static Reason use_number(const LogCommand& command, Session& session);
+  Reason use_number(const LogCommand& command, Session& session);
   Reason use_key(const LogCommand& command);
 
+  const StateMachine* machine_ = nullptr;  // only during after_apply()
   // The index of the last log entry that this class has read.
   LogIndex index_;
   LogTime now_;

@@ -6,7 +6,7 @@
 
 #include "core/counter/change.h"
 #include "core/counter/counters.h"
-#include "core/counter/transaction.h"
+#include "core/counter/marks.h"
 #include "core/session/replicated_state.h"
 #include "sim/checker/checker.h"
 
@@ -30,7 +30,7 @@ class RecordingCounters final : public StateMachine {
     const bool is_accepted = counters_.apply(time, command, reply);
     std::string_view answers = reply;
     for (std::string_view next = command; take_operation_name(command); next = command) {
-      take_mark(TransactionMark::kHold, next);
+      take_leading_mark(next);
       Increment increment;
       const CounterAnswer answer = !begins_with_change(next) && take_operation(next, increment)
                                        ? take_answer(answers)
@@ -39,6 +39,10 @@ class RecordingCounters final : public StateMachine {
       executions_.push_back({std::string(increment.name), increment.delta, answer.value});
     }
     return is_accepted;
+  }
+  void set_feature_level(FeatureLevel level) override { counters_.set_feature_level(level); }
+  std::string_view essence_of(std::string_view command) const override {
+    return counters_.essence_of(command);
   }
   std::string name() const override { return counters_.name(); }
   std::string command_error(std::string_view /*command*/) const override { return {}; }

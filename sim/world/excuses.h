@@ -22,13 +22,8 @@ inline constexpr std::string_view kDamageSparesQuorum = "damage_spares_quorum";
 // A disk that lies about a sync would lose a vote, or an entry that no quorum of other nodes has.
 // No system can keep a promise of which no trace is left.
 inline constexpr std::string_view kLostWriteDeclined = "lost_write_declined";
-// The power failed before the marker of the last batch was durable, and a sector of this batch
-// reads as zeros. With one sync per batch, nothing tells this from a torn write. The batch stays
-// lost if a quorum of other nodes has its entries, and is given back otherwise.
-inline constexpr std::string_view kLastBatchLost = "last_batch_lost";
-inline constexpr std::string_view kLastBatchGivenBack = "last_batch_given_back";
-// Damage in several places has erased the end of a log and every marker that names it, so the disk
-// is exactly as it was at an earlier time. The bytes are given back.
+// Damage in several places has erased the end of a log, its copy, and every marker that names it,
+// so the disk is as it was at an earlier time. The bytes are given back.
 inline constexpr std::string_view kBatchAndMarkersGivenBack = "batch_and_markers_given_back";
 // A server starts from an old backup, and reaches no peer that remembers a longer log. It cannot
 // know what it has forgotten, so it is stopped before it affects others, and gets its files back.

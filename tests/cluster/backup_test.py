@@ -9,7 +9,7 @@ import shutil
 import subprocess
 
 from cluster import Cluster, expect, wait_for
-from identity_test import FAST, identity_of, last_words, unstarted
+from identity_test import FAST, identity_of, last_words, unstarted, wipe
 from tls_test import certificates
 import testing
 
@@ -84,7 +84,7 @@ def test_a_lost_group_is_restored_beside_one_that_keeps_its_data():
         for node in cluster.ids:
             cluster.start(node, *restore)
         expect_counts(cluster, 7, 701)
-        cluster.wait_log(1, "warning node=1 group=counter --restore ignored")
+        cluster.wait_log(1, "warning node=1 group=counter --restore fills only other groups")
 
 
 def test_a_directory_that_was_begun_empty_does_not_pass_for_a_restored_one():
@@ -93,7 +93,29 @@ def test_a_directory_that_was_begun_empty_does_not_pass_for_a_restored_one():
         wait_for(lambda: any(new.data(1).glob("*/wal-*1")), "a log")
         new.stop(1)
         new.start(1, *restore)
-        expect("begun without a backup" in last_words(new, 1), new.log(1))
+        expect("nothing was restored" in last_words(new, 1), new.log(1))
+
+
+def test_a_node_starts_only_with_a_backup_that_it_restores_or_comes_from():
+    with backed_up(nodes=1) as (cluster, restore):
+        def expect_refusal(path):
+            cluster.start(1, "--restore", str(path))
+            expect("nothing was restored" in last_words(cluster, 1), cluster.log(1))
+
+        expect_counts(cluster, 6, 701)
+        cluster.ctl("backup", str(cluster.home / "later"))
+        cluster.stop(1)
+        expect_refusal(restore[1])
+        expect_refusal(cluster.home / "missing")
+        shutil.rmtree(cluster.data(1))
+        for hits, apples in ((6, 701), (7, 702)):
+            cluster.start(1, *restore)
+            expect_counts(cluster, hits, apples)
+            cluster.stop(1)
+        expect_refusal(cluster.home / "later")
+        os.remove(restore[1])
+        cluster.start(1, *restore)
+        expect_counts(cluster, 8, 703)
 
 
 def test_a_survivor_whose_groups_have_only_the_backup_keeps_them():
@@ -170,18 +192,26 @@ def test_a_wrong_file_is_refused_and_leaves_nothing_behind():
 
 
 def test_founders_must_restore_the_same_backup():
-    with Cluster(BIN, nodes=1, flags=FAST) as old, unstarted() as new:
+    with Cluster(BIN, nodes=1, flags=FAST) as old:
         for name in ("first", "second"):
             old.ctl("inc", "hits")
-            old.ctl("backup", str(new.home / name))
-        for node in (1, 2):
-            new.start(node, "--restore", str(new.home / "second"))
-        new.wait_leader()
-        for flags in ((), ("--restore", str(new.home / "first"))):
-            new.start(3, *flags)
-            expect("the same --restore" in last_words(new, 3), new.log(3))
-        new.start(3, "--restore", str(new.home / "second"))
-        wait_for(lambda: new.ctl("get", "hits", "--node", "3", code=None).stdout == "2\n", "node 3")
+            old.ctl("backup", str(old.home / name))
+        second = ("--restore", str(old.home / "second"))
+        for flags in ((), ("--restore", str(old.home / "first"))):
+            with unstarted() as new:
+                for node in new.ids:
+                    new.start(node, *(flags if node == 3 else second))
+                ended = wait_for(lambda new=new: [node for node, process in new.processes.items()
+                                                  if process.poll() is not None], "a refusal")
+                expect("the same --restore" in last_words(new, ended[0]), new.log(ended[0]))
+                expect(new.leader() is None, "two founders are enough")
+                wipe(new, 3)
+                for node in new.ids:
+                    new.kill(node)
+                for node in new.ids:
+                    new.start(node, *second)
+                wait_for(lambda new=new: new.ctl("get", "hits", "--node", "3",
+                                                 code=None).stdout == "2\n", "node 3")
 
 
 def test_a_backup_needs_the_permission_to_administer():

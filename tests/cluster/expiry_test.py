@@ -22,9 +22,6 @@ import testing
 HERE = pathlib.Path(__file__).resolve().parent
 NAMES = ("a", "b", "c")
 NUMBERS = ("0", "0", "1", "1", "-1", "2", "7", "9223372036854775807", "-9223372036854775808")
-# Follows each command or transaction at Redis, so that a counter at 0 without a lifetime is absent.
-DROP_ZEROS = ("EVAL \"for _, k in ipairs(KEYS) do if redis.call('GET', k) == '0' and "
-              "redis.call('TTL', k) == -1 then redis.call('DEL', k) end end\" 3 a b c")
 
 
 @contextlib.contextmanager
@@ -122,9 +119,7 @@ def test_random_commands_get_the_answers_of_redis():
             batch = [commands.draw() for _ in range(commands.random.choice((1, 1, 4, 8)))]
             in_transaction = commands.random.random() < 0.3
             ours = ask_all(commands.random.choice(clients), batch, in_transaction)
-            padded = [line for command in batch for line in (command, DROP_ZEROS)]
-            theirs = (ask_all(redis, [*batch, DROP_ZEROS], True) if in_transaction
-                      else ask_all(redis, padded, False)[::2])
+            theirs = ask_all(redis, batch, in_transaction)
             for command, our, their in zip(batch, ours, theirs):
                 expect(agree(command, our, their),
                        f"seed {seed}: '{command}' in {batch} gets {our}, and from Redis {their}")
@@ -133,11 +128,43 @@ def test_random_commands_get_the_answers_of_redis():
         cluster.wait_equal()
 
 
+def expect_replies(client, *conversation):
+    for command, answer in conversation:
+        said = " ".join(client.ask(command).decode().split())
+        expect(said == answer, f"{command}: {said}")
+
+
+def test_zero_is_a_value_whichever_interface_leads_there():
+    with RedisCluster() as cluster:
+        cluster.wait_leader()
+        with Client(cluster.redis_ports[2]) as client:
+            expect_replies(
+                client, ("SETNX job 0", ":1"), ("SETNX job 0", ":0"),
+                ("SET window 0", "+OK"), ("EXPIRE window 1000", ":1"), ("INCR window", ":1"),
+                ("EXPIRE window 2000 NX", ":0"),
+                ("SET stock 2 NX", "+OK"), ("DECR stock", ":1"),
+                ("TALLY.INCRBY keyed 1 ONCE a", ":1"))
+        for name, delta in (("stock", "-1"), ("keyed", "-1"), ("native", "1"), ("native", "-1")):
+            cluster.ctl("inc", name, delta)
+        cluster.ctl("snapshot")
+        for node in cluster.ids:
+            cluster.kill(node)
+        for node in cluster.ids:
+            cluster.start(node)
+        cluster.wait_served()
+        with Client(cluster.redis_ports[3]) as client:
+            expect_replies(client, ("SET stock 2 NX", "$-1"), ("GET keyed", "$1 0"),
+                           ("EXISTS native", ":0"), ("DEL job", ":1"), ("SETNX job 0", ":1"))
+            expect(cluster.ctl("counters", "stock").stdout == "0\tstock\n", "the list")
+            cluster.ctl("counters", "stock", "--remove", "--yes")
+            expect_replies(client, ("SET stock 2 NX", "+OK"))
+
+
 def test_increx_and_what_is_refused():
     with RedisCluster() as cluster:
         wait_for_lifetimes(cluster)
         with Client(cluster.redis_ports[2]) as client:
-            for command, answer in (
+            expect_replies(client, *(
                     ("INCREX n UBOUND 2 EX 1000 ENX", "*2 :1 :1"),
                     ("INCREX n UBOUND 2 EX 5 ENX", "*2 :2 :1"),
                     ("INCREX n UBOUND 2 PERSIST", "*2 :2 :0"),
@@ -145,11 +172,9 @@ def test_increx_and_what_is_refused():
                     ("INCREX n BYINT -9 LBOUND 0 SATURATE", "*2 :0 :-2"),
                     ("GET n", "$1 0"),
                     ("INCREX n BYINT 0 PERSIST", "*2 :0 :0"),
-                    ("EXISTS n", ":0"),
+                    ("EXISTS n", ":1"),
                     ("INCREX n ENX", "-ERR ENX flag requires an expiration"),
-                    ("INCREX n EX 1 PX 1", "-ERR syntax error")):
-                said = " ".join(client.ask(command).decode().split())
-                expect(said == answer, f"{command}: {said}")
+                    ("INCREX n EX 1 PX 1", "-ERR syntax error")))
             expect(b"only 64-bit integers" in client.ask("SET n text"), "SET of a text")
             expect(b"INCREX" in client.ask("EVAL 'return 1' 0"), "EVAL names INCREX")
             name = f"$200\r\n{'x' * 200}\r\n"

@@ -30,10 +30,10 @@ class Groups(Cluster):
         """Runs tallyctl for one group, and returns what it has printed."""
         return self.ctl("--group", group, "--timeout-ms", "30000", *arguments).stdout.strip()
 
-    def wait_value(self, group, node, value):
+    def wait_value(self, group, node, value, peers=None):
         """Waits until `node` itself answers that the counter "hits" has this value."""
         read = ("--group", group, "get", "hits", "--node", str(node))
-        wait_for(lambda: self.ctl(*read, code=None).stdout.strip() == str(value),
+        wait_for(lambda: self.ctl(*read, code=None, peers=peers).stdout.strip() == str(value),
                  f"node {node} has the value {value} in the group {group}")
 
     def refusal(self, node):
@@ -123,13 +123,13 @@ def test_a_new_node_can_correct_what_it_was_told_to_store():
         cluster = stack.push(Groups("counter,other"))  # without starting its nodes
         cluster.start(1)
         cluster.start(2)
-        cluster.say("other", "inc", "hits", "5")
         cluster.groups = "counter,other=records"
         cluster.start(3)
         wait_for(lambda: "its group 'other' does not store records" in cluster.log(3), "a refusal")
         cluster.kill(3)
         cluster.groups = "counter,other"
         cluster.start(3)
+        cluster.say("other", "inc", "hits", "5")
         cluster.wait_value("other", 3, 5)
 
 
@@ -204,7 +204,7 @@ def test_a_node_that_has_lost_one_group_is_refused_and_replaced():
         said = cluster.say("other", "unsafe-recover", str(cluster.data(3)), "--accept-data-loss")
         expect("only the subdirectory 'other'" in said, said)
         cluster.start(3)
-        cluster.wait_value("other", 3, 7)
+        cluster.wait_value("other", 3, 7, peers=f"3={cluster.address(3)}")
         expect(cluster.leader() is None, "the group counter still needs a majority")
 
 

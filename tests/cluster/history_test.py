@@ -164,7 +164,7 @@ def test_growing_from_one_template_keeps_the_counter():
         inc(cluster, 1, by=100)
         cluster.starts = 3
         expect_that_two_stay_out(cluster)
-        expect(inc(cluster, 1, 2, 3) == 101, "node 1 runs with the longer list")
+        expect(inc(cluster, 1) == 101, "node 1 runs with the longer list")
         add(cluster, 2, 3)
         expect(not (cluster.data(2) / "REFUSED").exists(), "a member is not turned away")
 
@@ -202,14 +202,14 @@ def test_a_recovered_cluster_has_its_own_identity_and_the_lost_nodes_stay_out():
         cluster.start(1)
         expect(inc(cluster, 1) == 2 and identity_of(cluster) != abandoned, "a new identity")
         expect_that_two_stay_out(cluster)
-        expect(inc(cluster, 1, 2, 3) == 3, "one history")
+        expect(inc(cluster, 1) == 3, "one history")
 
 
 def test_emptied_former_members_are_told_to_join():
     with Cluster(BIN, flags=FAST) as cluster:
         def expect_advice_for(node):
             cluster.start(1)
-            wait_for(lambda: cluster.status()[0].get("last_index"), "node 1 has read its log")
+            wait_until_logged(cluster, 1, "has read its disk")
             wipe(cluster, node)
             cluster.join(node)
             wait_until_logged(cluster, node, "refuses the connection")

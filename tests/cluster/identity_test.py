@@ -12,7 +12,7 @@ import time
 import urllib.error
 import urllib.request
 
-from cluster import Cluster, TooSlow, expect, wait_for
+from cluster import Cluster, expect, wait_for
 from tls_test import certificates
 import testing
 
@@ -62,11 +62,8 @@ def readiness(cluster, node):
 
 
 def test_the_identity_outlives_restarts_and_members():
-    with unstarted(nodes=4, starts=3) as cluster:
-        cluster.start(1)
-        cluster.start(2)
+    with Cluster(BIN, flags=FAST, nodes=4, starts=3) as cluster:
         identity = identity_of(cluster)
-        cluster.start(3)
         cluster.join(4)
         cluster.ctl("members", "add", f"4={cluster.address(4)}")
         expect(identity_of(cluster) == identity, "later nodes learn the identity")
@@ -100,12 +97,16 @@ def test_a_foreign_node_at_the_address_of_a_stopped_node_gets_no_increment():
         expect(theirs.status()[0]["term"] == term, "the other cluster has kept its leader")
 
         ours.kill(2)
-        tie = ours.ctl("--timeout-ms", "2000", "inc", "hits", code=None)
-        if "only 1 of the 3 listed nodes confirmed" in tie.stderr:
-            raise TooSlow(f"a node has needed over half a second to greet: {tie}")
-        expect(tie.returncode == 3 and "as many nodes" in tie.stderr, tie)
+        said = ours.ctl("--timeout-ms", "2000", "inc", "hits", code=None)
+        expect(said.returncode != 0 and "another cluster" in said.stderr, said)
         expect("wiped" not in ours.log(3), ours.log(3))
         ours.kill(3)
+        wait_for(lambda: "only 1 of the 3 listed addresses" in
+                 ours.ctl("--timeout-ms", "700", "inc", "hits", code=3).stderr, "the doubt")
+        for words in (("get", "hits", "--node", "1"), ("get", "hits", "--stale"), ("snapshot",),
+                      ("backup", str(ours.home / "backup")), ("counters",), ("identity",)):
+            said = ours.ctl("--timeout-ms", "700", *words, code=None)
+            expect(said.returncode != 0 and "only 1 of the 3" in said.stdout + said.stderr, said)
         told = ("--identity", identity, "--timeout-ms", "700")
         wait_for(lambda: "another cluster" in ours.ctl(*told, "inc", "hits", code=3).stderr,
                  "the reason")
@@ -141,10 +142,11 @@ def test_a_second_bootstrap_stops_and_points_to_join():
             for node in (2, 3):
                 said = last_words(cluster, node)
                 expect("--join" in said and "second cluster" in said, said)
-        expect(cluster.ctl("get", "hits").stdout == "5\n", "a client that lists all three")
+        first = f"1={cluster.address(1)}"
+        expect(cluster.ctl("get", "hits", peers=first).stdout == "5\n", "the first cluster")
         for node in (2, 3):
             cluster.join(node)
-            cluster.ctl("members", "add", f"{node}={cluster.address(node)}")
+            cluster.ctl("members", "add", f"{node}={cluster.address(node)}", peers=first)
         expect(cluster.ctl("get", "hits", "--node", "3").stdout == "5\n", "the advice works")
 
 
@@ -180,25 +182,6 @@ def test_a_second_bootstrap_stops_if_the_first_cluster_answers_late():
         cluster.wait_leader()
         cluster.ctl("members", "add", f"2={cluster.address(2)}")
         expect(cluster.ctl("get", "hits", "--node", "2").stdout == "5\n", "the advice works")
-
-
-def test_status_names_the_survivor_if_wiped_nodes_have_founded_a_new_cluster():
-    with Cluster(BIN, flags=FAST) as cluster:
-        cluster.ctl("inc", "hits", "5")
-        cluster.wait_equal()
-        identity = identity_of(cluster)
-        wait_for(lambda: "settled: true" in (cluster.data(1) / "NODE").read_text(), "NODE")
-        cluster.kill(1)
-        wipe(cluster, 2, 3)
-        cluster.start(2)
-        cluster.start(3)
-        expect(identity_of(cluster) != identity, "a new cluster")
-        cluster.start(1)
-        wait_for(lambda: "node 1 has the earlier data" in cluster.ctl("status", code=None).stderr,
-                 "the truth")
-        said = cluster.ctl("status", code=1)
-        expect("wrong option" not in said.stdout + said.stderr, said)
-        cluster.assert_running()
 
 
 def test_a_leader_that_only_the_client_cannot_reach_is_still_a_leader():

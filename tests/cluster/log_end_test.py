@@ -30,8 +30,17 @@ def overwrite(path, offset, change, count):
 
 
 def flip_a_bit(cluster, node):
+    """Damages the last increment, and its copy."""
     offset, _ = last_increment(cluster, node)
-    overwrite(cluster.data(node) / LOG, offset + 42, lambda old: bytes([old[0] ^ 1]), 1)
+    path = cluster.data(node) / LOG
+    entry = path.read_bytes()[offset:offset + 43]
+    path.write_bytes(path.read_bytes().replace(entry, entry[:-1] + bytes([entry[-1] ^ 1])))
+
+
+def zero_the_last_sector(cluster, node):
+    offset, end = last_increment(cluster, node)
+    begin = max(offset, (end - 1) // 512 * 512)
+    overwrite(cluster.data(node) / LOG, begin, lambda old: bytes(len(old)), end - begin)
 
 
 def replace_last_block(cluster, node, change):
@@ -78,7 +87,28 @@ def check_repair(damage, *flags):
         expect(cluster.ctl("get", "hits").stdout == "15\n", "increments were lost")
 
 
-def test_a_flipped_bit_in_the_last_batch_is_repaired():
+def test_the_last_batch_is_taken_from_its_copy():
+    """The follower is the only node that has the last increment and starts."""
+    with Cluster(BIN, flags=FLAGS) as cluster:
+        cluster.ctl("inc", "hits")
+        cluster.wait_equal()
+        leader = cluster.wait_leader()
+        damaged, behind = (node for node in cluster.ids if node != leader)
+        cluster.kill(behind)
+        cluster.ctl("inc", "hits", "20", "--once", "last")
+        cluster.kill(damaged)
+        cluster.kill(leader)
+        dump = cluster.ctl("log", "dump", str(cluster.data(damaged) / LOG)).stdout
+        expect("copy of the batch at offset" in dump, dump)
+        zero_the_last_sector(cluster, damaged)
+        cluster.start(damaged)
+        cluster.start(behind)
+        said = cluster.ctl("--timeout-ms", "30000", "get", "hits").stdout
+        expect(said == "21\n", f"the counter is {said}")
+        cluster.wait_log(damaged, "from its copy")
+
+
+def test_a_flipped_bit_in_the_last_batch_and_in_its_copy_is_repaired():
     check_repair(flip_a_bit)
 
 

@@ -212,6 +212,24 @@ def connect(cluster, node):
         http.client.HTTPConnection("127.0.0.1", cluster.http_ports[node], timeout=30))
 
 
+def test_web_pages_do_not_reach_the_records_on_loopback():
+    empty = b'{"labels":{}}'
+    with Records(nodes=1) as cluster, connect(cluster, 1) as web:
+        cluster.wait_until_ready()
+        port = cluster.http_ports[1]
+        for foreign in ({"Host": f"example.com:{port}"}, {"Host": "localhost.example.com"},
+                        {"Origin": "http://example.com"}, {"Origin": "null"},
+                        {"Origin": f"http://127.0.0.1:{port + 1}"},
+                        {"Host": f"example.com:{port}", "Origin": f"http://example.com:{port}"}):
+            for method, body in (("PUT", empty), ("GET", None)):
+                status, _, said = request(web, method, body, **foreign)
+                expect(status == 403 and b"another site" in said, f"{foreign}: {status} {said}")
+        expect(request(web, "GET")[0] == 404, "a refused request was applied")
+        for own in ({}, {"Host": f"LocalHost:{port}"}, {"Host": "[::1]:80"},
+                    {"Origin": f"http://127.0.0.1:{port}"}):
+            expect(request(web, "PUT", empty, **own)[0] == 200, own)
+
+
 def test_http_follows_the_standard():
     empty = b'{"labels":{}}'
     with Records(nodes=1) as cluster, connect(cluster, 1) as web:
@@ -222,7 +240,7 @@ def test_http_follows_the_standard():
         expect(request(web, "PUT", empty, If_None_Match="*")[0] == 412, "the record exists")
         _, headers, body = request(web, "GET")
         tag = headers["ETag"]
-        status, headers, nothing = request(web, "HEAD", path="http://somewhere" + RECORD)
+        status, headers, nothing = request(web, "HEAD", path="http://localhost" + RECORD)
         expect((status, headers["ETag"], headers["Content-Length"], nothing) ==
                (200, tag, str(len(body)), b""), f"HEAD: {status} {headers}")
         expect(request(web, "GET", If_None_Match=tag)[0] == 304, "the record is unchanged")

@@ -115,6 +115,25 @@ def test_records_over_http():
             expect(status == code and answer["error"], f"{request}: {status} {answer}")
 
 
+def test_only_a_star_changes_all_records():
+    with Records(nodes=1) as cluster:
+        cluster.wait_until_ready()
+        flags = ("--group", "metadata")
+        for name in ("a", "b"):
+            cluster.ctl(*flags, "put", "hosts", name, "env=qa")
+        for blank in ("", " "):
+            for method, body in (("DELETE", None), ("PATCH", {"labels": {"env": None}})):
+                status, answer = cluster.ask(1, method, "hosts/records", body, selector=blank)
+                expect(status == 400 and "*" in answer["error"], answer)
+            said = cluster.ctl(*flags, "execute", f"delete hosts {{{blank}}}", code=None)
+            expect(said.returncode != 0 and "selector *" in said.stderr, said)
+        expect(ids(cluster.ask(1, "GET", "hosts/records", selector="env=qa")) == ["a", "b"], "lost")
+        expect(ids(cluster.ask(1, "GET", "hosts/records", selector="")) == ["a", "b"], "a read")
+        cluster.ctl(*flags, "execute", "merge hosts {*} env=prod")
+        expect(ids(cluster.ask(1, "GET", "hosts/records", selector="env=prod")) == ["a", "b"], "*")
+        expect(cluster.ask(1, "DELETE", "hosts/records", selector="*")[1]["count"] == 2, "all")
+
+
 def test_a_read_without_a_majority_fails_at_once():
     with Records() as cluster:
         cluster.wait_until_ready()

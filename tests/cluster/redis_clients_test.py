@@ -263,7 +263,7 @@ def test_redis_users_are_authenticated_and_reloaded():
     with tempfile.TemporaryDirectory() as home:
         users = pathlib.Path(home) / "users"
         users.write_text(line("shop", "first", "+@write"))
-        with RedisCluster("--redis-users", str(users)) as cluster:
+        with RedisCluster("--redis-users", str(users), "--insecure") as cluster:
             leader = cluster.wait_leader()
             port = cluster.redis_ports[leader]
             with Client(port) as client:

@@ -65,14 +65,17 @@ def test_one_word_keeps_clients_of_all_groups_from_another_cluster():
             expect_in(cluster.ctl("--identity", wrong, "get", "a", code=2).stderr, "no identity")
 
 
-def test_a_client_that_reaches_one_node_through_a_tunnel_is_served_and_warned():
+def test_a_client_that_reaches_one_node_through_a_tunnel_lists_it_or_gives_the_identity():
     with Cluster(BIN, flags=FAST) as cluster:
         word = identity_of(cluster)
         leader = cluster.wait_leader()
         peers = ",".join(f"{node}=127.0.0.1:{cluster.ports[node] if node == leader else port}"
                          for node, port in zip(cluster.ids, free_ports(3)))
-        expect_in(cluster.ctl("inc", "hits", peers=peers).stderr, "warning: only 1 of the 3")
-        expect(tallyctl("--peers", peers, "inc", "hits", TALLY_IDENTITY=word) == "2\n", "a warning")
+        expect_in(tallyctl("--peers", peers, "--timeout-ms", "1000", "inc", "hits", code=3),
+                  "only 1 of the 3", "--peers", "--identity")
+        only = f"{leader}={cluster.address(leader)}"
+        expect(tallyctl("--peers", only, "inc", "hits") == "1\n", "only its address")
+        expect(tallyctl("--peers", peers, "inc", "hits", TALLY_IDENTITY=word) == "2\n", "the word")
 
 
 def test_no_version_is_given_out_again_after_restores_and_a_recovery():
@@ -100,6 +103,7 @@ def test_no_version_is_given_out_again_after_restores_and_a_recovery():
         wipe(cluster, 2, 3)
         recover(cluster, "--group", "hosts")
         cluster.start(1)
+        cluster.starts = 1  # the clients list only the survivor
         check()
 
 
@@ -209,7 +213,7 @@ def test_unsafe_recover_points_to_a_learner_that_has_more():
         cluster.ctl("get", "the-last-counter", "--node", "2")
         cluster.stop(1)
         log = next(cluster.data(1).glob("wal-*1"))
-        overwrite(log, log.read_bytes().index(b"the-last-counter"), lambda _: b"?", 1)
+        log.write_bytes(log.read_bytes().replace(b"the-last-counter", b"?he-last-counter"))
         expect_in(tallyctl("unsafe-recover", cluster.data(1), code=3), "that node 2 still has")
         cluster.stop(2)
         tallyctl("unsafe-recover", cluster.data(2), "--accept-data-loss")
@@ -262,11 +266,14 @@ def test_a_file_node_that_was_written_again_names_no_false_founders():
         recover(cluster)
         cluster.start(1)
         cluster.join(3)
+        cluster.starts = 1  # the clients list only the survivor
         cluster.wait_leader()
         cluster.ctl("members", "add", f"3={cluster.address(3)}")
         cluster.kill(1)
+        cluster.starts = 2
         lose_log(cluster, 1)  # it must now accept the first change of the members again
         cluster.start(1)
+        cluster.starts = 1
         expect(cluster.ctl("inc", "hits").stdout == "2\n", "nothing is lost")
 
 

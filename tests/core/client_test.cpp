@@ -193,6 +193,32 @@ TEST_F(ClientTest, NoAttemptIsMadeInTheSecondHalfOfAKeysLifetime) {
   expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
 }
 
+// ---- Fallbacks
+
+TEST_F(ClientTest, ACommandThatIsTooNewIsReplacedOnceUnderTheSameNumber) {
+  client_->start(now_, 1, Client::Execute{.command = Bytes("new"), .fallback = Bytes("old")});
+  open_session();
+  const Client::Send first = take_send();
+  EXPECT_EQ(request_in(first).command.view(), "new");
+  answer(first, Outcome::kRejected, Reason::kNotUpdated);
+  const Client::Send second = take_send();
+  EXPECT_EQ(request_in(second).command.view(), "old");
+  EXPECT_EQ(request_in(second).sequence, request_in(first).sequence);
+  answer(second, Outcome::kRejected, Reason::kNotUpdated);
+  expect_done(1, Outcome::kNotApplied, Reason::kNotUpdated);
+}
+
+TEST_F(ClientTest, AFallbackDoesNotHideAnEarlierAttempt) {
+  client_->start(now_, 1, Client::Execute{.command = Bytes("new"), .fallback = Bytes("old")});
+  open_session();
+  answer(take_send(), Outcome::kUnknown, Reason::kLeadershipLost);
+  advance_to_deadline();
+  answer(take_send(), Outcome::kRejected, Reason::kNotUpdated);
+  answer(take_send(), Outcome::kNotApplied, Reason::kNotLeader);
+  advance_time(milliseconds(1000));
+  expect_done(1, Outcome::kUnknown, Reason::kTimedOut);
+}
+
 // ---- Chains
 
 class ChainTest : public ClientTest {

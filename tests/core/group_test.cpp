@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/counter/transaction.h"
+#include "core/counter/marks.h"
 #include "core/node/node.h"
 #include "tests/core/counter_state.h"
 
@@ -211,9 +211,9 @@ TEST_F(GroupTest, NewCommandsAndSnapshotsWaitForTheLastOldMember) {
 
   start(3);
   run(seconds(1));
-  EXPECT_EQ(nodes_[3]->feature_level(), FeatureLevel::k3);
+  EXPECT_EQ(nodes_[3]->feature_level(), FeatureLevel::k4);
   EXPECT_EQ(begin_window(1000).outcome, Outcome::kOk);
-  EXPECT_EQ(snapshot_format(), 6);
+  EXPECT_EQ(snapshot_format(), 7);
   EXPECT_EQ(note_counts_[NoteKind::feature_level_raised], 1);
 }
 
@@ -223,7 +223,7 @@ TEST_F(GroupTest, MarksOfTransactionsAreRefusedAtOnceUntilAllKnowThem) {
   start(3);
   settle();
   std::string command;
-  append_mark(TransactionMark::kHold, command);
+  append_mark(CounterMark::kHold, command);
   append_operation(Increment{.name = "a"}, command);
   const auto reason = [&] { return ask(ExecuteRequest{session_, 1, 1, Bytes(command)}).reason; };
   EXPECT_EQ(reason(), Reason::kNotUpdated);
@@ -235,6 +235,48 @@ TEST_F(GroupTest, MarksOfTransactionsAreRefusedAtOnceUntilAllKnowThem) {
   start(3);
   run(seconds(2));
   EXPECT_EQ(reason(), Reason::kNone);
+}
+
+TEST_F(GroupTest, ZerosAreKeptOnlyAfterTheLastUpdateAndARetryCountsOnce) {
+  start(1);
+  start(2);
+  start(3, FeatureLevel::k3);
+  settle();
+  const auto add_zero = [&](uint64_t sequence, const char* name, std::optional<CounterMark> mark) {
+    std::string command;
+    if (mark) append_mark(*mark, command);
+    append_operation(Increment{.name = name}, command);
+    return ask(ExecuteRequest{session_, sequence, 1, Bytes(command)});
+  };
+  EXPECT_EQ(add_zero(1, "held", CounterMark::kHold).outcome, Outcome::kOk);
+  EXPECT_EQ(add_zero(2, "early", CounterMark::kKeep).reason, Reason::kNotUpdated);
+  const LogIndex index = add_zero(2, "early", std::nullopt).index;
+  EXPECT_EQ(counters(1).counter_count(), 0u);
+
+  start(3);
+  run(seconds(1));
+  EXPECT_EQ(add_zero(2, "early", CounterMark::kKeep).index, index);
+  add_zero(3, "held", CounterMark::kHold);
+  add_zero(4, "kept", CounterMark::kKeep);
+  add_zero(5, "native", std::nullopt);
+  leader().request_snapshot();
+  run(seconds(1));
+  for (uint64_t id = 1; id <= 3; ++id) {
+    EXPECT_TRUE(counters(id).look_up("held") && counters(id).look_up("kept"));
+    EXPECT_EQ(counters(id).counter_count(), 2u);
+  }
+}
+
+TEST_F(GroupTest, ANewGroupDoesNotFallBackWhileAMemberHasYetToAnswer) {
+  delay_to_third_ = milliseconds(200);
+  for (uint64_t id = 1; id <= 3; ++id) start(id);
+  while (!nodes_[1]->raft().is_leader() && !nodes_[2]->raft().is_leader()) run(milliseconds(1));
+  session_ = open_session();
+  std::string command;
+  append_mark(CounterMark::kHold, command);
+  append_operation(Increment{.name = "a"}, command);
+  ASSERT_EQ(leader().feature_level(), FeatureLevel::k1);
+  EXPECT_NE(ask(ExecuteRequest{session_, 1, 1, Bytes(command)}).reason, Reason::kNotUpdated);
 }
 
 TEST_F(GroupTest, AFollowerThatIsBehindLeavesTheLimitOnCountersToTheLeader) {

@@ -93,6 +93,31 @@ TEST_F(Lifetimes, KeepACounterAtZero) {
   EXPECT_EQ(counters_.counter_count(), 0u);
 }
 
+TEST_F(Lifetimes, AKeptCounterStaysAtZeroThroughASnapshotUntilItIsDeleted) {
+  counters_.set_feature_level(FeatureLevel::k4);
+  std::string command;
+  append_mark(CounterMark::kHold, command);
+  append_operation(Increment{.name = "a", .delta = 1}, command);
+  std::string reply;
+  counters_.apply(now_, command, reply);
+  apply(Increment{.name = "a", .delta = -1});
+  ASSERT_TRUE(counters_.look_up("a"));
+
+  std::string item;
+  for (const auto source = counters_.begin_snapshot(); item.empty();) source->read(item);
+  Counters copy;
+  EXPECT_NE(copy.load(item), "") << "below level 4";
+  copy.set_feature_level(FeatureLevel::k4);
+  EXPECT_EQ(copy.load(item), "");
+  EXPECT_EQ(copy.hash(), counters_.hash());
+
+  apply(Change{.kind = Change::Kind::kSet, .name = "a", .lifetime = Change::Lifetime::kRemove});
+  EXPECT_EQ(counters_.counter_count(), 0u);
+  apply(Increment{.name = "a", .delta = 1});
+  apply(Increment{.name = "a", .delta = -1});
+  EXPECT_EQ(counters_.hash(), 0u);
+}
+
 TEST_F(Lifetimes, TheLongestOneDoesNotWrapAround) {
   move_to(1000 * kMs);
   set("a", 1, kLifetimeMsMax);

@@ -671,26 +671,15 @@ TEST_F(NodeTest, ADamagedSoleVoterReportsThatThereAreNoOtherNodes) {
   }
 }
 
-// If the last write in the log is corrupt, a restarting node assumes that a crash interrupted it,
-// and drops it. That would be wrong if the write was complete and the disk damaged it later. So an
-// idle node "seals" its log with an empty write, and the real data is no longer last.
-TEST_F(NodeTest, AnIdleLogIsSealedWithOneEmptyWrite) {
+TEST_F(NodeTest, AnIdleNodeWritesNothing) {
   lead_with_session();
   increment(1);
   sync();
-  const auto count = [&] { return storage_.writes_.size(); };
-  ASSERT_EQ(count(), 1u);
   for (int i = 0; i < 30; ++i) {
     advance_time(config_.raft.heartbeat_interval);
     keep_leading();
-    if (storage_.in_flight_) sync();
-    // An idle node must write one empty batch, after ten heartbeat intervals without new entries.
-    EXPECT_EQ(count(), i < 9 ? 1u : 2u) << i;
   }
-  // The extra write has no content. It only proves to crash recovery that the previous write was
-  // completed, because a node never starts a write before the previous one has finished.
-  EXPECT_TRUE(storage_.writes_.back().entries.empty());
-  EXPECT_FALSE(storage_.writes_.back().hard_state);
+  EXPECT_EQ(storage_.writes_.size(), 1u);
 }
 
 // A node with a damaged log must not vote or count towards commits until it has recovered all

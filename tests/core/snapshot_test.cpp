@@ -182,9 +182,9 @@ TEST(Snapshot, ANewerFormatIsRefusedWithItsNumber) {
   ReplicatedState state = counter_state();
   std::string piece = read_all(state, 100).front();
   ASSERT_EQ(piece.substr(1, 2), "\x01\x04") << "the kind of the first item, and the format";
-  piece[2] = 7;
+  piece[2] = 8;
   SnapshotLoader loader{Counters()};
-  EXPECT_NE(loader.add(piece).find("format 7"), std::string::npos);
+  EXPECT_NE(loader.add(piece).find("format 8"), std::string::npos);
 }
 
 // A snapshot is sent in pieces, and each piece costs a network round trip. One-byte pieces would

@@ -108,6 +108,13 @@ TEST(Config, CommonMistakesAreNamed) {
   EXPECT_THAT(error_of("peers " + std::string(100'000, '{')), HasSubstr("more than 32 deep"));
 }
 
+TEST(Config, PasswordsForRedisNeedTlsOrConsent) {
+  const std::string users = "redis_listen: '127.0.0.1:6379' redis_users: 'users' ";
+  EXPECT_THAT(error_of(users), testing::HasSubstr("passwords guard only the Redis port"));
+  EXPECT_EQ(error_of(users + "tls: 'certs'"), "");
+  EXPECT_EQ(error_of(users + "insecure: true"), "");
+}
+
 TEST(Config, AListOfPeersMayHaveSpaces) {
   using testing::HasSubstr;
   std::vector<PeerAddress> clean;

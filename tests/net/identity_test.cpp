@@ -82,32 +82,73 @@ TEST(IdentityAgreement, OneValueIsSettledWhateverHappensAndAQuorumIsEnough) {
 constexpr uint64_t kOurs = 0xA;
 constexpr uint64_t kTheirs = 0xB;
 
-// Returns the choice of a client that lists five nodes, or nullopt if it waits.
-std::optional<uint64_t> choice_among(const std::vector<IdentityClaim>& claims,
-                                     bool may_wait = false) {
+const std::vector<std::string> kListed{"a:1", "b:1", "c:1", "d:1", "e:1"};
+
+// Returns the choice of a client that lists five nodes, or nullopt if it waits. The claims come
+// from the first of these addresses.
+std::optional<uint64_t> choice_among(std::vector<IdentityClaim> claims, bool may_wait = false) {
+  for (size_t i = 0; i < claims.size(); ++i) claims[i].address = kListed[i];
   KeptIdentity kept;
-  return kept.choose(claims, 5, may_wait) ? std::optional(kept.value()) : std::nullopt;
+  return kept.choose(claims, kListed, may_wait) ? std::optional(kept.value()) : std::nullopt;
+}
+
+IdentityClaim member_of(uint64_t identity, const std::vector<std::string>& members) {
+  return {.identity = identity, .member_addresses = members};
 }
 
 TEST(ClientRule, OnlyAMajorityOfTheListNeedsNoWaiting) {
   EXPECT_EQ(choice_among({{kOurs}, {kOurs}, {kOurs}}, true), kOurs);
   EXPECT_EQ(choice_among({{kOurs}, {kOurs}, {kTheirs}}, true), std::nullopt);
+  EXPECT_EQ(choice_among({member_of(kOurs, kListed)}, true), std::nullopt);
 }
 
-TEST(ClientRule, MostAnswersWinAndATieIsRefused) {
-  EXPECT_EQ(choice_among({{kTheirs}, {kOurs}, {kOurs}}), kOurs);
-  EXPECT_EQ(choice_among({{kOurs}, {0}, {0}}), kOurs);
-  EXPECT_EQ(choice_among({{kOurs}, {kOurs}, {kTheirs}, {kTheirs}}), 0u);
+TEST(ClientRule, MostOfTheListMustAnswerForAClusterOrBeItsMembers) {
+  EXPECT_EQ(choice_among({{kTheirs}, {kTheirs}}), 0u);
+  EXPECT_EQ(choice_among({member_of(kTheirs, {"b:1", "x:1", "y:1"})}), 0u);
+  EXPECT_EQ(choice_among({member_of(kOurs, {"B:01", "e:1"})}), kOurs);
+  EXPECT_EQ(choice_among({member_of(kOurs, {"b:1", "c:1"}), {0}, {0}}), kOurs);
+  EXPECT_EQ(choice_among({{kTheirs}, {0}, {0}}), 0u);
+}
+
+TEST(ClientRule, AnAnswerCountsMoreThanAListOfMembers) {
+  EXPECT_EQ(choice_among({member_of(kTheirs, {"b:1", "c:1"}), {kOurs}}), 0u);
+  EXPECT_EQ(choice_among({member_of(kTheirs, kListed), member_of(kOurs, kListed), {kOurs}}), kOurs);
+  EXPECT_EQ(choice_among({member_of(kTheirs, kListed), member_of(kOurs, kListed)}), 0u);
+}
+
+TEST(ClientRule, NodesThatWaitToJoinAClusterAnswerForIt) {
+  const IdentityClaim joining{.member_addresses = {"a:1"}, .was_added = true};
+  EXPECT_EQ(choice_among({{kOurs}, joining, joining}), kOurs);
+  EXPECT_EQ(choice_among({{kTheirs}, member_of(0, {"a:1"}), member_of(0, {"a:1"})}), 0u);
 }
 
 TEST(ClientRule, NodesOfAnOldReleaseOutvoteOnlyAClusterThatCannotHaveThem) {
-  EXPECT_EQ(choice_among({{kOurs}, {0, true}, {0, true}}), kOurs);
-  EXPECT_EQ(choice_among({{kTheirs, false, true}, {0, true}, {0, true}}), 0u);
+  IdentityClaim updated = member_of(kOurs, kListed);
+  EXPECT_EQ(choice_among({updated, {0, true}, {0, true}}), kOurs);
+  updated.all_know_identities = true;
+  EXPECT_EQ(choice_among({updated, {0, true}, {0, true}, {0, true}}), 0u);
+}
+
+TEST(ClientRule, ANodeWithoutAnIdentityNeedsAMajorityToo) {
+  KeptIdentity kept;
+  IdentityClaim fresh{.address = "a:1"};
+  kept.choose({fresh}, kListed, false);
+  EXPECT_FALSE(kept.admit(fresh));
+  EXPECT_TRUE(kept.objection(0).starts_with("only 1 of the 5 listed")) << kept.objection(0);
+  fresh.member_addresses = kListed;
+  kept.choose({fresh}, kListed, false);
+  EXPECT_TRUE(kept.admit(fresh));
+}
+
+TEST(ClientRule, AQuestionToOneNodeDoesNotShortenTheList) {
+  KeptIdentity kept(std::make_shared<IdentityOptions>(IdentityOptions{.listed = kListed}));
+  kept.choose({{.identity = kTheirs, .address = "a:1"}}, {"a:1"}, false);
+  EXPECT_FALSE(kept.admit({kTheirs}));
 }
 
 TEST(ClientRule, AChoiceAdmitsNodesWithoutAnIdentityOnlyDuringAnUpdate) {
   KeptIdentity kept;
-  kept.choose({{kOurs}}, 1, false);
+  kept.choose({{.identity = kOurs, .address = "a:1"}}, {"a:1"}, false);
   EXPECT_FALSE(kept.admit({kTheirs}) || kept.admit({0}));
   EXPECT_TRUE(kept.admit({0, true}));
   EXPECT_TRUE(kept.admit({kOurs, false, true}));

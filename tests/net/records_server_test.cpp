@@ -40,8 +40,10 @@ TEST(RecordsServer, TranslatesRequests) {
   EXPECT_EQ(translate("PUT", "/v1/tables/t/records/a?version=0", R"({"labels":{"x.io\/k":"v"}})"),
             "put t a@0 x.io/k=v");
   EXPECT_EQ(translate("PUT", "/v1/tables/t/records/a", R"({"labels":{}})"), "put t a");
-  EXPECT_EQ(translate("PATCH", "/v1/tables/t/records?selector=", R"({"labels":{"k":null}})"),
+  EXPECT_EQ(translate("PATCH", "/v1/tables/t/records?selector=*", R"({"labels":{"k":null}})"),
             "merge t {} k-");
+  EXPECT_EQ(translate("DELETE", "/v1/tables/t/records?selector="), "400");
+  EXPECT_EQ(translate("DELETE", "/v1/tables/t/records?selector=+"), "400");
   EXPECT_EQ(translate("DELETE", "/v1/tables/t/records?selector=!a"), "delete t {!a}");
 }
 

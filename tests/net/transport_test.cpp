@@ -620,7 +620,8 @@ TEST_F(TransportTest, APeerThatLeavesOneGroupStaysConnectedInTheOthers) {
 
 TEST_F(TransportTest, AHandshakeForOneGroupOpensNoOtherGroup) {
   TestNode one(platform_, 1, {}, kWireVersion, 3, {"counter", "other"});
-  one.group(1).file.remember_peer(NodeId(2), 22, false);
+  one.group(0).file.end_founding({});
+  one.group(1).file.end_founding({{.id = NodeId(2), .directory_id = 22}});
   EXPECT_EQ(one.group(1).file.wait_until_stored(), "");
   FakeCaller wiped(platform_, "", 2);
   wiped.add_hello("other");

@@ -5,6 +5,7 @@ load. `./dev check --full` builds that release, and runs this script.
 TALLY_BIN_DIR names the folder with today's programs, and TALLY_OLD_BIN_DIR that of the release.
 """
 
+import itertools
 import json
 import os
 import pathlib
@@ -20,9 +21,9 @@ NEW = testing.BIN
 OLD = pathlib.Path(os.environ["TALLY_OLD_BIN_DIR"]).resolve()
 FLAGS = ("--groups", "counter=counters,metadata=records", "--segment-bytes", "1048576",
          "--kept-log-bytes", "0", "--snapshot-log-bytes", "20000")
-RAISED = "feature level 3: raises the group's level"
-# From 0.4.0 on, a release knows today's feature level, and raises it without waiting for an update.
-OLD_LACKS_LEVEL = not re.search(r"Tally (?!0\.[123]\.)\d", run(OLD / "tallyd", "--version").stdout)
+RAISED = "feature level 4: raises the group's level"
+# From 0.4.0 on, a release knows feature level 3.
+OLD_HAS_LEVEL_3 = re.search(r"Tally (?!0\.[123]\.)\d", run(OLD / "tallyd", "--version").stdout)
 
 
 class MixedCluster(Cluster):
@@ -134,8 +135,7 @@ def test_nodes_are_updated_one_at_a_time_and_can_go_back():
             cluster.lead(node)
             load.wait()
         for node in cluster.ids:
-            expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
-                   "the level was raised before all had it")
+            expect(not cluster.level_was_raised(), "the level was raised before all had it")
             cluster.switch(node, NEW)
             load.wait()
         wait_for(cluster.level_was_raised, "the group raises its feature level")
@@ -161,28 +161,38 @@ def test_an_old_follower_gets_a_snapshot_from_a_new_leader():
         cluster.switch(3, OLD, kills=True)
         cluster.lead(3)
         load.wait()
-        expect(not (OLD_LACKS_LEVEL and cluster.level_was_raised()),
-               "the level was raised although node 3 lacks it")
+        expect(not cluster.level_was_raised(), "the level was raised although node 3 lacks it")
 
 
-def test_transactions_go_on_and_change_their_meaning_after_the_last_update():
-    if not OLD_LACKS_LEVEL:
-        testing.skip("the old release has the new meaning already")
+def test_redis_writes_go_on_and_keep_their_zeros_after_the_last_update():
     with MixedCluster() as cluster:
-        def zero_exists():
+        numbers = itertools.count()
+
+        def zeros():
+            """Says whether a zero exists: in its transaction, after it, and after a keyed write."""
+            key, other = (f"k{next(numbers)}" for _ in range(2))
             with Client(cluster.redis_ports[1]) as client:
-                return ask_all(client, ["INCR k", "DECR k", "EXISTS k"], True)[2] == b":1\r\n"
+                inside = ask_all(client, [f"INCR {key}", f"DECR {key}", f"EXISTS {key}"], True)
+                after = ask_all(client, [
+                    f"INCR {key}", f"DECR {key}", f"TALLY.INCRBY {other} 1 ONCE a",
+                    f"TALLY.INCRBY {other} -1 ONCE b", f"EXISTS {key}", f"EXISTS {other}"], False)
+                expect(after[:4] == [b":1\r\n", b":0\r\n"] * 2, after)
+                expect(client.ask("TALLY.INCRBY once 1 ONCE a") == b":1\r\n", "a repetition")
+            return [each == b":1\r\n" for each in (inside[2], *after[4:])]
+
+        old = [bool(OLD_HAS_LEVEL_3), False, False]
         cluster.wait_leader()
+        wait_for(lambda: zeros() == old, "the level of the old release")
         cluster.switch(1, NEW)
         for leader in (2, 1):
             cluster.lead(leader)
-            expect(not zero_exists(), f"the old meaning while node {leader} leads")
+            expect(zeros() == old, f"the old meaning while node {leader} leads")
         cluster.switch(2, NEW)
         cluster.stop(3)
         cluster.lead(2)
-        expect(not zero_exists(), "the old meaning while the last old node is down")
+        expect(zeros() == old, "the old meaning while the last old node is down")
         cluster.switch(3, NEW)
-        wait_for(zero_exists, "the new meaning")
+        wait_for(lambda: all(zeros()), "the new meaning")
         cluster.wait_equal()
 
 

@@ -28,7 +28,7 @@ params {
   disk { segment_bytes: 1024 }
   workload { clients: 3 names: 6 think_us_max: 15000 }
 }
-fault { id: 1 kind: BIT_ROT file: "wal-" place: 700 target { node: 1 } restart: true
+fault { id: 1 kind: BIT_ROT file: "wal-" place: 200 target { node: 1 } restart: true
         trigger { at_ms: 600 } duration_ms: 50 }
 fault { id: 2 kind: PARTITION target { node: 1 } trigger { at_ms: 1000 } duration_ms: 450 }
 )" + crash,

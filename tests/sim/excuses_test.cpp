@@ -46,11 +46,11 @@ RunResult run_with_zeroed_ends(const std::string& params) {
                   "times: 12 every_ms: 300 }");
 }
 
-TEST(Excuses, ZeroedBlocksAreRepairedUnlessTheyHoldOnlyAnUnmarkedLastBatch) {
+TEST(Excuses, ZeroedBlocksNeedNone) {
   const RunResult result = run_with_zeroed_ends("workload { think_us_max: 200000 }");
   EXPECT_EQ(result.faults_fired[BIT_ROT], 12u);
   EXPECT_GT(count_of(result, NoteKind::repair_complete), 8u);
-  EXPECT_EQ(count_of(result, excuse::kBatchAndMarkersGivenBack), 0u);
+  EXPECT_EQ(result.excuses, ExcuseCounts());
 }
 
 TEST(Excuses, ConfirmedSyncsNeedNone) {
@@ -63,9 +63,8 @@ TEST(Excuses, ConfirmedSyncsNeedNone) {
 constexpr const char* kThirdNodeDown =
     "fault { kind: CRASH target { node: 3 } trigger { at_ms: 0 } } ";
 
-TEST(Excuses, ALastBatchThatNoQuorumOfOthersHasIsGivenBack) {
-  uint64_t given_back = 0;
-  uint64_t repairs = 0;
+TEST(Excuses, NorDoesALastBatchThatNoQuorumOfOthersHas) {
+  uint64_t unrepaired = 0;
   for (uint64_t seed = 1; seed <= 8; ++seed) {
     // A block would take earlier batches with it. A sector often holds only the last one.
     const RunResult result = run_text(
@@ -75,12 +74,11 @@ TEST(Excuses, ALastBatchThatNoQuorumOfOthersHasIsGivenBack) {
             "fault { kind: BIT_ROT target { node: 2 } aim: NEWEST_WRITE damage: ZEROS place: 511 "
             "restart: true trigger { at_ms: 1200 } duration_ms: 50 }",
         seed);
-    EXPECT_EQ(count_of(result, excuse::kLastBatchLost), 0u);
-    given_back += count_of(result, excuse::kLastBatchGivenBack);
-    repairs += count_of(result, NoteKind::repair_begun);
+    EXPECT_EQ(result.faults_fired[BIT_ROT], 1u);
+    EXPECT_EQ(count_of(result, excuse::kBatchAndMarkersGivenBack), 0u);
+    unrepaired += count_of(result, NoteKind::repair_begun) == 0;
   }
-  EXPECT_GT(given_back, 0u);
-  EXPECT_GT(repairs, 0u);
+  EXPECT_GT(unrepaired, 0u) << "no batch was taken from its copy";
 }
 
 TEST(Excuses, ADeclinedLostWriteCountsAsACrash) {

@@ -54,7 +54,6 @@ void EveryLoss::judge(DiskWorld& world, const Promises& promises, const std::str
       for (const SimDisk::Files& copy : earlier) judge_leftovers(files, copy);
       if (disk.losses().names_lost == world.disk.losses().names_lost) break;
     }
-    promises_.may_lack_marker = true;
   }
   world.choose = usual;
 }
@@ -66,8 +65,7 @@ bool EveryLoss::is_new_case(const SimDisk::Files& files) {
   for (const auto& [name, bytes] : files) {
     if (!name.ends_with(".new")) hash += draw(hash_of(name), hash_of(bytes));
   }
-  // What has passed without the excuse passes with it.
-  return !judged_.contains(hash) && judged_.insert(hash + promises_.may_lack_marker).second;
+  return judged_.insert(hash).second;
 }
 
 void EveryLoss::judge_leftovers(SimDisk::Files files, const SimDisk::Files& earlier) {
@@ -143,7 +141,7 @@ void EveryLoss::judge_recovery(const SimDisk::Files& files, Loss loss, const std
   // The newest NODE must raise no false alarm, and the oldest one must hide no loss.
   const bool is_loss = loss != Loss::kNone && loss != Loss::kLeftovers;
   const Recovered found = recover(files, promises_.has_loss ? 1 : is_loss ? 0 : promises_.batch);
-  const char* rule = broken_rule(found, loss, has_everything);
+  const char* rule = broken_rule(found, has_everything);
   if (rule == nullptr) return;
   constexpr const char* kLosses[] = {"no loss",          "leftovers", "missing ",
                                      "all zeros in ",    "a cut in ", "a blank sector in ",
@@ -154,7 +152,7 @@ void EveryLoss::judge_recovery(const SimDisk::Files& files, Loss loss, const std
   if (shortest.empty() || story.size() < shortest.size()) shortest = story;
 }
 
-const char* EveryLoss::broken_rule(const Recovered& found, Loss loss, bool has_everything) {
+const char* EveryLoss::broken_rule(const Recovered& found, bool has_everything) {
   using Repair = Promises::Repair;
   if (found.outcome == Recovered::Outcome::kRefused) return "the directory is refused";
   const bool is_whole = found.outcome != Recovered::Outcome::kDamaged;
@@ -180,13 +178,7 @@ const char* EveryLoss::broken_rule(const Recovered& found, Loss loss, bool has_e
     if (entry.term != Term(static_cast<uint8_t>(promises_.terms[count]))) break;
     ++count;
   }
-  if (count >= promises_.terms.size()) return nullptr;
-  if (config_.confirms_syncs || loss != Loss::kBlankSector || !promises_.may_lack_marker ||
-      count < promises_.count_before_last_batch) {
-    return "entries are lost";
-  }
-  ++excused_count_;
-  return nullptr;
+  return count >= promises_.terms.size() ? nullptr : "entries are lost";
 }
 
 }  // namespace tally::sim

@@ -25,12 +25,10 @@ struct Promises {
   enum class Repair : uint8_t { kNone, kGoesOn, kBeginsOrEnds };
 
   std::string terms;  // of the entries from 1 on, one byte each
-  size_t count_before_last_batch = 0;
   HardState vote;
   uint64_t batch = 0;  // what the newest possible NODE says
   Repair repair = Repair::kNone;
-  bool may_lack_marker = false;  // from a power loss or a failed sync until the next write
-  bool has_loss = false;         // the same from a loss, so that a further one would be the second
+  bool has_loss = false;  // from a loss until the next write: a further one would be the second
 };
 
 // Which of the unsynced changes survive a power loss or a failed sync.
@@ -56,8 +54,6 @@ class EveryLoss {
   // Each kind of broken rule, with its shortest story.
   const std::map<std::string, std::string>& findings() const { return findings_; }
   uint64_t recovery_count() const { return recovery_count_; }
-  // How often the README's limit was met: without --confirm-syncs, the last batch reads as zeros.
-  uint64_t excused_count() const { return excused_count_; }
 
  private:
   enum class Loss : uint8_t {
@@ -77,7 +73,7 @@ class EveryLoss {
   Recovered recover(const SimDisk::Files& files, uint64_t known_batch);
   void judge_recovery(const SimDisk::Files& files, Loss loss, const std::string& file,
                       bool has_everything);
-  const char* broken_rule(const Recovered& found, Loss loss, bool has_everything);
+  const char* broken_rule(const Recovered& found, bool has_everything);
 
   const WalConfig config_;
   DiskWorld copy_{0};
@@ -86,7 +82,6 @@ class EveryLoss {
   std::unordered_set<uint64_t> judged_;  // hashes of files with their promises
   std::map<std::string, std::string> findings_;
   uint64_t recovery_count_ = 0;
-  uint64_t excused_count_ = 0;
 };
 
 }  // namespace tally::sim

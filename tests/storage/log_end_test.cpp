@@ -1,16 +1,19 @@
 // Tests damage at the end of a log: what recovery cuts off as a torn write, and what it reports.
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "storage/marker.h"
 #include "storage/recovery.h"
 #include "storage/wal.h"
 #include "tests/storage/disk_world.h"
+#include "tests/storage/every_loss.h"
 
 namespace tally {
 namespace {
@@ -39,6 +42,7 @@ class LogEnd : public testing::Test, private StorageClient {
   }
   void write(const StorageWrite& write) {
     is_durable_ = false;
+    progress_count_ = 0;
     last_begin_ = wal_->end().offset;
     wal_->write(write);
     while (!is_durable_) ASSERT_TRUE(world_.step());
@@ -71,12 +75,22 @@ class LogEnd : public testing::Test, private StorageClient {
     EXPECT_EQ(recovered.outcome, Outcome::kDamaged) << recovered.message;
     EXPECT_EQ(recovered.hard_state, hard_state) << recovered.message;
   }
-  void expect_every_flip_is_damage() {
+  // Returns what the restarted node reports.
+  std::string expect_everything(const HardState& hard_state = kVote) {
+    const Recovered recovered = start();
+    EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
+    EXPECT_EQ(recovered.hard_state, hard_state) << recovered.message;
+    EXPECT_EQ(recovered.entries.size(), count_) << recovered.message;
+    return recovered.message;
+  }
+  // The slot with the copy of the last batch.
+  uint64_t copy_slot_at() const { return kSlotsAt + wal_->durable_batch() % 2 * kBlockBytes; }
+  void expect_every_flip_is_reported() {
     const uint64_t end = wal_->end().offset;
     for (uint64_t at = last_begin_; at < end && !HasFailure(); at += 1 + (end - at) / 64) {
       lose_power();
       world_.flip(segment_name(1), at, 1);
-      expect_damage();
+      EXPECT_TRUE(expect_everything().ends_with("from its copy"));
     }
   }
 
@@ -85,26 +99,35 @@ class LogEnd : public testing::Test, private StorageClient {
   std::unique_ptr<Wal> wal_;
   uint64_t count_ = 0;
   uint64_t last_begin_ = 0;
+  bool is_durable_ = false;
+  uint64_t progress_count_ = 0;  // the syncs of the last write, apart from its last
 
  private:
   void on_storage_done(bool durable, const std::string& /*error*/) override {
     is_durable_ = durable;
   }
+  void on_storage_progress() override { ++progress_count_; }
   void on_snapshot_written(bool /*ok*/, const std::string& /*error*/) override {}
   void on_snapshot_read(const SnapshotId& /*id*/, uint64_t /*piece*/,
                         std::string /*data*/) override {}
 
-  bool is_durable_ = false;
   sim::SimDisk::Files at_acknowledgement_;
 };
 
-TEST_F(LogEnd, AFlippedBitInTheLastBatchIsDamageEvenWithoutItsMarker) {
-  expect_every_flip_is_damage();
+TEST_F(LogEnd, AFlippedBitInTheLastBatchIsReportedAndCostsNothing) {
+  expect_every_flip_is_reported();
+  EXPECT_NE(wal_->damage(), "");
 }
 
-TEST_F(LogEnd, AFlippedBitInACommandOfZerosIsDamage) {
+TEST_F(LogEnd, SoIsOneInACommandOfZeros) {
   append(std::string(1500, '\0'));
-  expect_every_flip_is_damage();
+  expect_every_flip_is_reported();
+}
+
+TEST_F(LogEnd, AFlippedBitIsDamageIfTheCopyIsLostToo) {
+  world_.flip(segment_name(1), last_begin_ + 100, 1);
+  fill(copy_slot_at(), kBlockBytes, '\0');
+  expect_damage();
 }
 
 TEST_F(LogEnd, GarbageInTheLastBlockIsDamage) {
@@ -119,26 +142,105 @@ TEST_F(LogEnd, ZerosInTheLastBlockAreDamage) {
   expect_damage();
 }
 
-TEST_F(LogEnd, AZeroedLastBatchIsDamageAfterAKill) {
+TEST_F(LogEnd, AZeroedLastBatchIsTakenFromItsCopyAfterAPowerLoss) {
+  lose_power();
+  fill_last_batch('\0');
+  EXPECT_EQ(expect_everything(),
+            fmt::format("took the batch at {} offset {}, after index 29, from its copy",
+                        segment_name(1), last_begin_));
+  EXPECT_EQ(wal_->damage(), "") << "an unfinished write looks the same";
+}
+
+TEST_F(LogEnd, TheFirstWritePutsThatBatchBackBeforeItsCopyGoes) {
+  fill_last_batch('\0');
+  start();
+  wal_->write({kVote, {}});
+  while (world_.step()) {
+    sim::DiskWorld copy{1};
+    copy.disk.restore(world_.disk.copy());
+    EXPECT_EQ(Wal(copy.disk, config_).recover(kIdentity, nullptr).entries.size(), count_);
+  }
+  fill(kSlotsAt, 2 * kBlockBytes, '\0');
+  EXPECT_EQ(expect_everything(), "");
+}
+
+TEST_F(LogEnd, ABatchWithACopyTakesOneSyncAndALargerOneTwo) {
+  const uint64_t data_bytes_max =
+      SegmentLayout(kSegmentBytes).copy_bytes_max() - kBatchRecordBytes - kRecordHeaderBytes;
+  append(std::string(data_bytes_max, 'x'));
+  EXPECT_EQ(progress_count_, 0u);
+  lose_power();
+  fill_last_batch('\0');
+  expect_everything();
+  write({kVote, {}});
+  append(std::string(data_bytes_max + 1, 'x'));
+  EXPECT_EQ(progress_count_, 1u);
+  lose_power();
   fill_last_batch('\0');
   expect_damage();
 }
 
-TEST_F(LogEnd, AZeroedLastBatchIsDamageOnceTheLogHasBeenIdle) {
-  const uint64_t begin = last_begin_;
-  write({});
-  lose_power();
-  fill(begin, wal_->end().offset - begin, '\0');
-  expect_damage();
+// The slots of this log have several blocks. A power loss interrupts each write after each call,
+// and keeps the even or the odd sectors. Then one block is lost.
+TEST_F(LogEnd, NoBlockTakesAnAcknowledgedBatchUnnoticed) {
+  constexpr uint64_t kBytes = 128 << 10;
+  config_.segment_bytes = kBytes;
+  world_.disk.wipe();
+  count_ = 0;
+  start();
+  write({kVote, {}});
+  uint64_t restored_count = 0;
+  for (const size_t bytes : {3000u, 100u, 7000u, 7000u, 9000u, 500u, 5000u}) {
+    const Entry entry{
+        LogIndex(count_ + 1), kVote.term, {}, EntryType::kCommand, Bytes(std::string(bytes, 'x'))};
+    is_durable_ = false;
+    wal_->write({{}, {entry}});
+    while (!is_durable_ && world_.step()) {
+      if (is_durable_) ++count_;
+      for (const auto sectors : {sim::Survivors::kEvenSectors, sim::Survivors::kOddSectors}) {
+        const auto usual = std::exchange(world_.choose, sim::Survivors{sectors});
+        sim::SimDisk crashed = world_.disk;
+        crashed.crash();
+        world_.choose = usual;
+        for (uint64_t block = 0; block < kBytes; block += kBlockBytes) {
+          sim::DiskWorld copy{1};
+          copy.disk.restore(crashed.copy());
+          copy.poke(segment_name(1), block, std::string(kBlockBytes, '\0'));
+          const Recovered found = Wal(copy.disk, config_).recover(kIdentity, nullptr);
+          ASSERT_TRUE(found.outcome == Outcome::kDamaged || found.entries.size() >= count_)
+              << "block " << block << " during entry " << entry.index.value();
+          restored_count += found.message.ends_with("from its copy");
+        }
+      }
+    }
+    world_.run();
+  }
+  EXPECT_GT(restored_count, 0u);
 }
 
-// This is the one case that the default leaves open.
-TEST_F(LogEnd, AZeroedLastBatchLooksTornAfterAPowerLoss) {
-  lose_power();
+// Each record of this mixture is valid.
+TEST_F(LogEnd, ATornCopyIsNotCompletedByAnEarlierOne) {
+  const auto two_entries = [&](char byte) {
+    std::vector<Entry> entries;
+    for (const size_t bytes : {144u, 200u}) {  // the second begins a sector of the slot
+      entries.push_back({LogIndex(31 + entries.size()),
+                         kVote.term,
+                         {},
+                         EntryType::kCommand,
+                         Bytes(std::string(bytes, byte))});
+    }
+    return entries;
+  };
+  write({{}, two_entries('a')});
+  const uint64_t second_sector = copy_slot_at() + 512;
+  const std::string earlier(world_.disk.media(segment_name(1))->substr(second_sector, 512));
+  write({{}, two_entries('b')});
+  write({{}, two_entries('c')});
   fill_last_batch('\0');
+  world_.poke(segment_name(1), second_sector, earlier);
   const Recovered recovered = start();
-  EXPECT_EQ(recovered.outcome, Outcome::kIntact);
-  EXPECT_EQ(recovered.entries.size(), count_ - 1);
+  ASSERT_EQ(recovered.entries.size(), 32u);
+  EXPECT_EQ(recovered.entries.back().data.view(), std::string(200, 'b'));
 }
 
 TEST_F(LogEnd, AZeroedLastBatchIsDamageIfSyncsAreConfirmed) {
@@ -171,9 +273,9 @@ TEST_F(LogEnd, AVoteSurvivesTheLossOfItsBatchAndOfEitherSlot) {
 TEST_F(LogEnd, AVoteNeedsNoSecondSync) {
   constexpr HardState kNewVote{Term(8), NodeId(1)};
   write({kNewVote, {}});
-  EXPECT_EQ(world_.disk.unsynced_files_text().find(segment_name(1)), 0u);
+  EXPECT_EQ(progress_count_, 0u);
   lose_power();
-  fill_last_batch('g');
+  fill_last_block('g');
   expect_damage(kNewVote);
 }
 
@@ -201,13 +303,15 @@ TEST_F(LogEnd, TheFirstWriteOfARestartedNodeConfirmsTheLastBatch) {
   expect_damage();
 }
 
-TEST_F(LogEnd, ATornBatchIsCutOffWhicheverSectorIsMissing) {
+TEST_F(LogEnd, ATornBatchWithATornCopyIsCutOffWhicheverSectorIsMissing) {
   append(std::string(1500, 'x'));
   const uint64_t begin = last_begin_;
   const uint64_t end = wal_->end().offset;
+  const uint64_t copy_at = copy_slot_at();
   for (uint64_t sector = begin / 512 * 512; sector < end; sector += 512) {
     lose_power();
     fill(std::max(begin, sector), sector + 512 - std::max(begin, sector), '\0');
+    fill(copy_at + 512, 512, '\0');
     const Recovered recovered = start();
     EXPECT_EQ(recovered.outcome, Outcome::kIntact) << recovered.message;
     EXPECT_EQ(recovered.entries.size(), count_ - 1);
@@ -236,6 +340,8 @@ TEST_F(LogEnd, ABatchThatMakesItsFileGrowHasMarkersBehindIt) {
 
 TEST_F(LogEnd, AForcedRecoveryFindsTheEntriesBeforeTheDamageEvenDuringARepair) {
   world_.flip(segment_name(1), last_begin_ + 100, 1);
+  EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, {}).size(), count_) << "from the copy";
+  fill(copy_slot_at(), kBlockBytes, '\0');
   expect_damage();
   const uint64_t undamaged_count = count_ - 1;
   EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, {}).size(), undamaged_count);
@@ -267,6 +373,7 @@ TEST_F(LogEnd, AForcedRecoveryIgnoresDamageInSegmentsThatTheSnapshotCovers) {
   const EntryMark covered{LogIndex(count_), kVote.term, LogTime(count_)};
   for (int i = 0; i < 5; ++i) append();
   world_.flip(segment_name(3), last_begin_ + 100, 1);
+  world_.poke(segment_name(3), copy_slot_at(), std::string(kBlockBytes, '\0'));
   world_.flip(segment_name(1), 1000, 1);
   EXPECT_EQ(undamaged_entries(world_.disk, kIdentity, covered).size(), 4u);
   world_.disk.lose_file(segment_name(2));

@@ -192,7 +192,6 @@ class SmallWorld final : private StorageClient {
         Survivors{trouble == Trouble::kTornWrite ? Survivors::kEvenSectors : Survivors::kNoSectors};
     if (trouble == Trouble::kFailedSync) return disk.fail_next_sync(true);
     trouble == Trouble::kKill ? disk.detach_client() : disk.crash();
-    promises_.may_lack_marker |= trouble != Trouble::kKill;
     is_down_ = true;
   }
   // The same move without trouble has shown all disks before the trouble.
@@ -203,14 +202,11 @@ class SmallWorld final : private StorageClient {
 
   void on_storage_done(bool durable, const std::string& /*error*/) override {
     if (!durable) {
-      is_down_ = promises_.may_lack_marker = true;
+      is_down_ = true;
       return;
     }
-    promises_ = {.terms = terms_,
-                 .count_before_last_batch = promises_.terms.size(),
-                 .vote = vote_,
-                 .batch = wal_->durable_batch(),
-                 .repair = next_repair_};
+    promises_ = {
+        .terms = terms_, .vote = vote_, .batch = wal_->durable_batch(), .repair = next_repair_};
   }
   void on_snapshot_written(bool ok, const std::string& /*error*/) override {
     is_snapshot_written_ = ok;
@@ -259,8 +255,7 @@ class SmallWorlds : public testing::TestWithParam<bool> {
     explore(kFounding, has_trouble);
     for (const auto& [what, story] : judge_.findings())
       ADD_FAILURE() << what << ", after: " << story;
-    fmt::print("{} sequences, {} recoveries; a last batch that reads as zeros is lost in {}\n",
-               sequence_count_, judge_.recovery_count(), judge_.excused_count());
+    fmt::print("{} sequences, {} recoveries\n", sequence_count_, judge_.recovery_count());
     EXPECT_GT(judge_.recovery_count(), sequence_count_);
   }
 

@@ -245,7 +245,7 @@ TEST(Wal, AHugeWriteIsAcknowledgedOnlyWhenFullyDurable) {
   EXPECT_EQ(node.restart().entries.size(), 43u);
 }
 
-TEST(Wal, SteadyStateIsOneSyncBetweenTheBatchAndItsMarker) {
+TEST(Wal, SteadyStateIsOneSyncAfterTheBatchAndItsCopy) {
   Node node(1, {1 << 16, 4096});
   node.start();
   ASSERT_TRUE(node.write({entry(1, 1, "x")}));
@@ -254,8 +254,8 @@ TEST(Wal, SteadyStateIsOneSyncBetweenTheBatchAndItsMarker) {
     ASSERT_TRUE(node.write({entry(i, 1, "x")}));
     const std::vector<std::pair<DiskPoint, std::string>> wanted = {
         {DiskPoint::kBeforeWrite, segment_name(1)}, {DiskPoint::kAfterWrite, segment_name(1)},
-        {DiskPoint::kBeforeSync, segment_name(1)},  {DiskPoint::kAfterSync, segment_name(1)},
-        {DiskPoint::kBeforeWrite, segment_name(1)}, {DiskPoint::kAfterWrite, segment_name(1)}};
+        {DiskPoint::kBeforeWrite, segment_name(1)}, {DiskPoint::kAfterWrite, segment_name(1)},
+        {DiskPoint::kBeforeSync, segment_name(1)},  {DiskPoint::kAfterSync, segment_name(1)}};
     ASSERT_EQ(node.world.points, wanted);
   }
 }
@@ -366,7 +366,8 @@ class CrashRun {
     const Recovered recovered = node.start();
     const bool empty = acknowledged == State{} && recovered.outcome == Outcome::kEmpty;
     ASSERT_TRUE(empty || recovered.outcome == Outcome::kIntact) << recovered.message;
-    ASSERT_EQ(recovered.torn_bytes > 0, !recovered.message.empty());
+    const bool has_used_copy = recovered.message.find("from its copy") != std::string::npos;
+    ASSERT_EQ(recovered.torn_bytes > 0 || has_used_copy, !recovered.message.empty());
     ASSERT_TRUE(is_valid_recovery(state_of(recovered))) << recovered.message;
     // Recovery may have kept a write that was never acknowledged. The node may now rely on that
     // write. So from now on, losing it counts as an error.

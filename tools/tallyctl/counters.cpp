@@ -28,7 +28,6 @@ namespace {
 struct Counter {
   std::string name;
   int64_t value = 0;
-  bool has_lifetime = false;
 
   friend auto operator<=>(const Counter&, const Counter&) = default;
 };
@@ -60,9 +59,7 @@ std::string parse_line(std::string_view line, Counter& counter) {
   if (std::from_chars(digits, digits + value.text.size(), counter.value).ec != std::errc()) {
     return fmt::format("{} does not fit in 64 bits", excerpt(value.text));
   }
-  const size_t lifetime_at = line.find(kExpiresIn, tab + 1);
-  counter.has_lifetime = lifetime_at != std::string_view::npos;
-  line = line.substr(0, lifetime_at);
+  line = line.substr(0, line.find(kExpiresIn, tab + 1));
   if (line.find('\t', tab + 1) != std::string_view::npos) return "it has more than two columns";
   counter.name.clear();
   for (size_t i = tab + 1; i < line.size(); ++i) {
@@ -203,7 +200,7 @@ void CounterWalk::start_next() {
                                                : list_query(counters_.prefix, after_)});
 }
 
-// Removes a counter by subtracting its value, because a counter with the value 0 is not stored.
+// Removes a counter by subtracting its value and removing its lifetime (see Change).
 void CounterWalk::remove(Counter&& counter) {
   // Normally we add -value to bring the counter to 0. For the lowest int64_t, -value would
   // overflow. So we add the highest int64_t instead, and a second request adds the remaining 1.
@@ -213,18 +210,18 @@ void CounterWalk::remove(Counter&& counter) {
   // Change the counter only if it still has the value that we read. Otherwise, we could wipe out
   // another client's update. `lower` and `upper` enforce this.
   std::string command;
-  if (counter.has_lifetime) {
-    append_change({.kind = Change::Kind::kAdd,
-                   .name = counter.name,
-                   .amount = delta,
-                   .lower = rest,
-                   .upper = rest,
-                   .lifetime = Change::Lifetime::kRemove},
-                  command);
-  } else {
-    append_operation({.name = counter.name, .delta = delta, .lower = rest, .upper = rest}, command);
-  }
-  client_.start(monotonic_now(), ++last_id_, Client::Execute{Bytes(command)});
+  append_change({.kind = Change::Kind::kAdd,
+                 .name = counter.name,
+                 .amount = delta,
+                 .lower = rest,
+                 .upper = rest,
+                 .lifetime = Change::Lifetime::kRemove},
+                command);
+  // Below feature level 2, an increment is enough.
+  const Increment increment{.name = counter.name, .delta = delta, .lower = rest, .upper = rest};
+  client_.start(
+      monotonic_now(), ++last_id_,
+      Client::Execute{.command = Bytes(command), .fallback = increment_command(increment)});
   removing_.emplace(last_id_, std::move(counter.name));
 }
 
@@ -252,7 +249,7 @@ void CounterWalk::on_page(const std::string& reply) {
     const std::optional<uint64_t> left_ms = take_left_ms(lists_lifetimes_ ? rest : nothing);
     if (counters_.remove) {
       if (counters_.confirmed) {
-        to_remove_.push_back({std::string(counter.name), counter.value, left_ms.has_value()});
+        to_remove_.push_back({std::string(counter.name), counter.value});
       }
     } else if (flags_.json) {
       text += fmt::format("{{\"name\":{},\"value\":{}{}}}\n", json_string(counter.name),

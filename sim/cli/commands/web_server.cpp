@@ -13,6 +13,8 @@
 #include <memory>
 #include <string_view>
 
+#include "core/same_site.h"
+
 namespace tally::tools {
 namespace {
 
@@ -33,20 +35,14 @@ std::string header(evhttp_request* request, const char* name) {
 
 // Returns why this request is refused, or an empty string if it is answered.
 std::string refusal(const Server& server, evhttp_request* request) {
-  const std::string host = header(request, "Host");
-  const bool is_own_host = host == fmt::format("{}:{}", kLoopback, server.port) ||
-                           host == fmt::format("localhost:{}", server.port);
-  if (!is_own_host) {
-    return fmt::format("This server answers only requests to {}:{}.", kLoopback, server.port);
-  }
-  // Refuse requests from the pages of other web sites: the Origin header must name this server.
-  // Only a GET request may lack the header, because browsers omit it when a page sends a GET
+  const std::string origin = header(request, "Origin");
+  std::string error = foreign_site_error(header(request, "Host"), origin,
+                                         fmt::format("{}:{}", kLoopback, server.port));
+  if (!error.empty()) return error;
+  // Only a GET request may lack the header Origin, because browsers omit it when a page sends a GET
   // request to its own server.
   const bool is_post = evhttp_request_get_command(request) == EVHTTP_REQ_POST;
-  const std::string origin = header(request, "Origin");
-  if ((is_post || !origin.empty()) && origin != "http://" + host) {
-    return "Only the page of the debugger itself can read or change a run.";
-  }
+  if (is_post && origin.empty()) return "Only the page of the debugger itself can change a run.";
   if (is_post && !header(request, "Content-Type").starts_with("application/json")) {
     return "The body of a POST request must have the type application/json.";
   }

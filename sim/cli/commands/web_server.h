@@ -1,11 +1,8 @@
 // The web server of `tallysim play`, for one user on this computer. It uses libevent for HTTP.
 //
 // The server listens only on the loopback address. But other websites that are open in the user's
-// browser can still send requests to it. To keep them out, the server refuses:
-// - requests whose Host header is not this server's address, because an attacker could make another
-//   host name point to the loopback address,
-// - requests whose Origin header names another site,
-// - POST requests that have no Origin header, or do not contain JSON.
+// browser can still send requests to it. To keep them out, the server refuses requests that name
+// another site (core/same_site.h), and POST requests that have no Origin header, or no JSON.
 #pragma once
 
 #include <cstdint>

@@ -2,6 +2,7 @@
 // its hosts runs a whole server, and everybody else talks to the servers through sockets.
 #include <memory>
 #include <optional>
+#include <set>
 
 #include "sim/raft/message_narrator.h"
 #include "sim/tally/plan/planned_changes.h"
@@ -103,6 +104,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     if (last_round_) last_round_->on_wake();
   }
 
+  bool is_founded() const override { return std::ssize(led_groups_) == env_.params.groups(); }
   std::string other_groups_lag() const override {
     return sim::other_groups_lag(hosts_, group_count());
   }
@@ -161,6 +163,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   void on_node_step(ServerHost& host) override {
     if (trace_) trace_->on_node_step(0, host.node());
+    if (host.node().raft().is_leader()) led_groups_.insert(0);
     TallyCluster::check_step(host);
     inspector_->on_node_step(host);
     administrator_->on_node_step(0, host.node());
@@ -168,6 +171,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   void on_other_node_step(ServerHost& host, size_t group, const Node& node) override {
     if (trace_) trace_->on_node_step(group, node);
+    if (node.raft().is_leader()) led_groups_.insert(group);
     other_groups_.after_step(group, node, host.start_count());
     oracles_.on_other_members(host, group, node.raft().members());
     administrator_->on_node_step(group, node);
@@ -193,6 +197,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   std::optional<Past> past_;
   GroupRules other_groups_{oracles_};
+  std::set<size_t> led_groups_;  // those that have had a leader
   PortOracle ports_{env_.params, hosts_, oracles_};
   std::optional<MessageTrace> trace_;
   std::optional<ServerClients> clients_;

@@ -159,7 +159,10 @@ class EveryStart : public testing::TestWithParam<std::string> {
     servers.start(0, kStartFlags.at(flag));
     servers.run_for(ms(5000), [&] { return tested.node() != nullptr || !tested.has_process(); });
     const Raft* raft = tested.node() != nullptr ? &tested.node()->raft() : nullptr;
-    EXPECT_TRUE(!mixture.is_all(Age::kCurrent) || (raft != nullptr && !raft->is_repairing()));
+    const bool has_wrong_backup = flag == "restore" && GetParam() != "restore";
+    if (mixture.is_all(Age::kCurrent)) {
+      EXPECT_EQ(raft != nullptr && !raft->is_repairing(), !has_wrong_backup);
+    }
     if (raft == nullptr) {
       EXPECT_NE(tested.failure(), "");
       for (const auto& [name, bytes] : files) EXPECT_TRUE(tested.disk().media(name)) << name;
@@ -171,8 +174,12 @@ class EveryStart : public testing::TestWithParam<std::string> {
       ++counts_["repairs itself"];
     } else if (raft->hard_state() == vote_ && raft->log().last_index() >= last_index_) {
       ++counts_["whole"];
-    } else if (const char* limit = has_peers ? nullptr : limit_of(mixture, flag)) {
-      ++counts_[limit];
+    } else if (!has_peers && tested.disk().media("NODE").value().find("awaits_founders") != kNone) {
+      ++counts_["waits for the other founders"];
+    } else if (!has_peers && mixture.log == Age::kOld && mixture.node_file == Age::kOld) {
+      // These files could be those of a healthy node. That includes a snapshot beyond the log,
+      // which a crash leaves if it comes right after the leader's snapshot has arrived.
+      ++counts_["limit: an old copy that no peer exposes"];
     } else {
       ADD_FAILURE() << "it starts with " << hard_state_text(raft->hard_state()) << " and "
                     << raft->log().last_index().value() << " of " << last_index_.value()
@@ -183,18 +190,8 @@ class EveryStart : public testing::TestWithParam<std::string> {
   std::map<std::string, int> counts_;
 
  private:
-  // In these cases, the files could be those of a healthy node. That includes a snapshot beyond the
-  // log, which a crash leaves if it comes right after the leader's snapshot has arrived.
-  static const char* limit_of(const Mixture& mixture, const std::string& flag) {
-    if (mixture.is_all(Age::kMissing) && kStartFlags.at(flag).contains("bootstrap")) {
-      return "limit: an empty directory with --bootstrap";
-    }
-    const bool is_first = mixture.node_file == Age::kFirst;
-    const bool is_copy = mixture.log == Age::kOld ? is_first || mixture.node_file == Age::kOld
-                                                  : is_first && mixture.log == Age::kMissing &&
-                                                        mixture.snapshot == Age::kMissing;
-    return is_copy ? "limit: an old copy that no peer exposes" : nullptr;
-  }
+  static constexpr size_t kNone = std::string::npos;
+
   SimDisk::Files files_of(const Mixture& mixture) const {
     SimDisk::Files files;
     for (const auto& [age, copy] : copies_) {

@@ -64,7 +64,7 @@ int LastRound::visit_groups(const tools::ClusterFlags& flags, const tools::Clust
     tools::Cluster one = cluster;
     one.group = group_name(group);
     // No name, because lookups fail at random even now.
-    one.nodes = {{node, to_socket_address({host, kMainPort}).text()}};
+    one.list({{node, to_socket_address({host, kMainPort}).text()}});
     const VirtualTime began_at = machine_.now();
     const std::string error = try_counter(flags, one);
     if (error.empty() || has_ended_) continue;

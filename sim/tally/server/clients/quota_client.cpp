@@ -20,6 +20,11 @@ namespace {
 // The model's keys never expire, and the real ones live for a day or longer.
 constexpr int64_t kNamesLifetimeMs = int64_t{23} * 3600 * 1000;
 
+Zero zero_at(FeatureLevel level) {
+  if (level >= FeatureLevel::k4) return Zero::kKept;
+  return level == FeatureLevel::k3 ? Zero::kHeld : Zero::kDropped;
+}
+
 std::string text_of(const RedisRequest& request) {
   std::vector<std::string> words;
   for (const std::string& word : request.words) {
@@ -80,17 +85,17 @@ int64_t QuotaClient::date_ms() const {
   return hosts_[connection_->host()]->clock().time_since_epoch() / ms(1);
 }
 
-// Returns false if every leader, from now on, knows that the group has reached feature level 3.
-bool QuotaClient::may_be_below_level_3() const {
-  bool is_reached = false;
+// Returns the feature level that every leader, from now on, knows the group to have reached.
+FeatureLevel QuotaClient::certain_level() const {
+  FeatureLevel reached = FeatureLevel::k1;
+  FeatureLevel of_leaders = kNewestFeatureLevel;
   for (const auto& host : hosts_) {
     if (!host->has_node()) continue;
     const Node& node = static_cast<const TallyHost&>(*host).node();
-    const bool knows = node.feature_level() >= FeatureLevel::k3;
-    if (!knows && node.raft().is_leader()) return true;
-    is_reached = is_reached || knows;
+    reached = std::max(reached, node.feature_level());
+    if (node.raft().is_leader()) of_leaders = std::min(of_leaders, node.feature_level());
   }
-  return !is_reached;
+  return std::min(reached, of_leaders);
 }
 
 bool QuotaClient::has_quit() const {
@@ -154,7 +159,7 @@ void QuotaClient::put_dense_load() {
 void QuotaClient::send_batch() {
   if (!model_) take_new_names();
   replies_.clear();
-  may_drop_zeros_ = may_be_below_level_3();
+  level_when_sent_ = certain_level();
   sent_at_ = machine_.now();
   if (!connection_) {
     connection_.emplace(machine_, static_cast<uint32_t>(generator_.pick(hosts_.size())),
@@ -198,9 +203,10 @@ void QuotaClient::send_batch() {
 // Returns false if the state of the counters is no longer known.
 bool QuotaClient::judge_batch() {
   const uint32_t node = connection_->host() + 1;
+  const auto newest = static_cast<FeatureLevel>(machine_.env().params.raft().feature_level());
   const RedisModel::Facts facts{.now_ms = fastest_clock_ms(),
-                                .may_hold = machine_.env().params.raft().feature_level() >= 3,
-                                .may_drop = may_drop_zeros_};
+                                .zero_min = zero_at(level_when_sent_),
+                                .zero_max = zero_at(newest)};
   bool is_known = facts.now_ms - named_at_ms_ < kNamesLifetimeMs;
   bool has_failed = false;
   for (size_t i = 0; i < batch_.size(); ++i) {

@@ -27,7 +27,7 @@ class QuotaClient {
  private:
   int64_t fastest_clock_ms() const;
   int64_t date_ms() const;
-  bool may_be_below_level_3() const;
+  FeatureLevel certain_level() const;
   bool has_quit() const;
   void take_new_names();
   void put(std::vector<std::string> words);
@@ -49,7 +49,7 @@ class QuotaClient {
   std::optional<ByteConnection> connection_;
   std::vector<RedisRequest> batch_;  // empty: no replies are expected
   // What was true when the batch was sent.
-  bool may_drop_zeros_ = true;
+  FeatureLevel level_when_sent_ = FeatureLevel::k1;
   std::optional<StatusModel> status_;
   VirtualTime sent_at_{};
   std::string cursor_ = "0";

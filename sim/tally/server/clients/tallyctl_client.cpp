@@ -93,7 +93,7 @@ void TallyctlClient::ask() {
       machine_, kFirstQuestionProcess + ++process_count_, question_.words, peers,
       [this, is_json, peers](tools::ClusterFlags flags, tools::Cluster cluster) {
         flags.json = is_json;
-        cluster.nodes = peers;
+        cluster.list(peers);
         return question_.command(flags, cluster);
       },
       access);
@@ -182,7 +182,7 @@ TallyctlClient::Question TallyctlClient::draw_operation(const Access& access) {
 
 TallyctlClient::Question TallyctlClient::draw_forbidden() {
   const auto snapshot = [](const auto& flags, tools::Cluster cluster) {
-    cluster.nodes.resize(1);
+    tools::keep_only(cluster.nodes.front().id, flags, cluster);
     return tools::snapshot_command(flags, cluster);
   };
   if (picker_.one_in(2)) {

@@ -44,7 +44,8 @@ void Tallyctl::run(const std::vector<PeerAddress>& peers, const Command& command
     flags.tls = certificate_of(access_.permission,
                                {.is_of_other_cluster = access_.other_cluster.has_value()});
   }
-  exit_code_ = run_tallyctl(platform_, peers, command, said_, machine_.identity_options, flags);
+  exit_code_ =
+      run_tallyctl(platform_, peers, command, said_, machine_.identity_options->told, flags);
   if (is_interrupted_) return;
   machine_.trace(fmt::format("'tallyctl {}' exits with {}: {}", words_, *exit_code_, first_line()));
 }
@@ -64,8 +65,7 @@ void Tallyctl::on_wake() {
 
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
                  const Tallyctl::Command& command, std::string& said,
-                 const std::shared_ptr<IdentityOptions>& identity_options,
-                 tools::ClusterFlags flags) {
+                 const std::optional<std::set<uint64_t>>& identities, tools::ClusterFlags flags) {
   flags.has_peers = true;
   flags.peers.clear();
   for (const PeerAddress& peer : peers) {
@@ -76,7 +76,7 @@ int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
   tools::Cluster cluster;
   const std::string error = tools::parse_cluster(platform, flags, cluster);
   CHECK(error.empty(), "{}", error);
-  if (identity_options != nullptr) cluster.identity_options = identity_options;
+  if (identities) cluster.identity_options->told = identities;
   return command(flags, tools::with_current_members(cluster));
 }
 

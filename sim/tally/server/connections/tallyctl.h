@@ -58,11 +58,10 @@ class Tallyctl {
   Fiber fiber_;
 };
 
-// Runs `command` as tallyctl does with `peers` in --peers. Appends both outputs to `said`, and
-// returns the exit code.
+// Runs `command` as tallyctl does with `peers` in --peers and `identities` in --identity. Appends
+// both outputs to `said`, and returns the exit code.
 int run_tallyctl(Platform& platform, const std::vector<PeerAddress>& peers,
                  const Tallyctl::Command& command, std::string& said,
-                 const std::shared_ptr<IdentityOptions>& identity_options,
-                 tools::ClusterFlags flags);
+                 const std::optional<std::set<uint64_t>>& identities, tools::ClusterFlags flags);
 
 }  // namespace tally::sim

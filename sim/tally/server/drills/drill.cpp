@@ -140,7 +140,7 @@ Drill::Said Drill::tallyctl(std::string_view words, const std::vector<uint32_t>&
   Said said;
   tools::ClusterFlags flags;
   flags.cluster = cluster_name(params_);
-  said.exit = run_tallyctl(*platform, peers_on(peers), command, said.text, nullptr, flags);
+  said.exit = run_tallyctl(*platform, peers_on(peers), command, said.text, std::nullopt, flags);
   if (local != nullptr) local->disk().detach_client();
   trace(fmt::format("'tallyctl {}' exits with {}: {}", words, said.exit,
                     said.text.substr(0, said.text.find('\n'))));

@@ -30,13 +30,15 @@ class HistoryDrill {
         options_(server_options_of(machine.env(), 0, /*is_founder=*/true)) {}
 
   bool run() {
-    switch (drill_.pick(8)) {
+    switch (drill_.pick(10)) {
       case 0: return grow_from_a_template();
       case 1: return bootstrap_wiped_nodes();
       case 2: return miss_changes();
       case 3: return boot_abandoned_nodes();
       case 4: return meet_a_cluster_with_a_past();
       case 5: return restore_a_young_copy();
+      case 6: return bootstrap_wiped_nodes_alone();
+      case 7: return lose_a_founder();
       default: return restore_an_old_copy();
     }
   }
@@ -122,6 +124,42 @@ class HistoryDrill {
     return turn_away_two("wiped nodes with --bootstrap");
   }
 
+  // Containers keep --bootstrap. The only node with the data is down, and cannot turn them away.
+  bool bootstrap_wiped_nodes_alone() {
+    if (!found(kThree)) return false;
+    at(0).lose_power();
+    for (const uint32_t number : {1u, 2u}) {
+      empty(number);
+      at(number).on_node_step = [this, number](const Node& node) {
+        if (!node.raft().is_leader()) return;
+        drill_.violate(Oracle::kIdentity, "a cluster has two histories",
+                       fmt::format("two wiped nodes with --bootstrap elect n{} while n1 is down",
+                                   number + 1));
+      };
+      start(number, kThree, "bootstrap");
+    }
+    drill_.wait(ms(5000));
+    return !drill_.has_failed();
+  }
+
+  // The power of n3 fails while the founders meet. If the others found the cluster, any two serve.
+  bool lose_a_founder() {
+    members_ = kThree;
+    at(2).on_disk_point = [left = drill_.pick(100)]() mutable { return left-- == 0; };
+    for (const uint32_t number : {0u, 1u}) start(number, kThree, "bootstrap");
+    at(2).start(drill_.peers_on(kThree), {{"bootstrap", "true"}});
+    drill_.wait(ms(4000));
+    at(2).on_disk_point = nullptr;
+    at(2).lose_power();
+    const Node* first = at(0).node();
+    if (first != nullptr && first->raft().leader() != kNoNode) {
+      at(1).lose_power();
+      members_ = {0, 2};
+    }
+    start(2, kThree, "bootstrap");
+    return drill_.expect_agreement(members_) && count(members_);
+  }
+
   bool miss_changes() {
     if (!found(kThree)) return false;
     at(0).lose_power();
@@ -165,6 +203,7 @@ class HistoryDrill {
     if (!count(kThree)) return false;
     at(0).lose_power();
     at(1).lose_power();
+    if (flip()) identity_.reset();  // one address of three is not enough
     return count_if_possible(kThree);
   }
 
@@ -273,7 +312,7 @@ class HistoryDrill {
     std::optional<int64_t> value;
     drill_.tallyctl("inc drill", peers, [&](const auto& flags, tools::Cluster cluster) {
       // Undo what the search for the members has found and chosen.
-      cluster.nodes = drill_.peers_on(peers);
+      cluster.list(drill_.peers_on(peers));
       cluster.identities->clear();
       cluster.identity_options->told = identity_;
       const Client::Done done =

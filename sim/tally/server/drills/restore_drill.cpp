@@ -97,9 +97,8 @@ class RestoreDrill {
   }
 
   bool start_last_without_file() {
-    if (!drill_.expect_agreement({0, 1})) return false;
-    // Until each of its groups has a leader, a founder cannot know that the newcomer is wrong.
-    if (drill_.params().groups() > 1) drill_.run_until([] { return false; });
+    // Until it has restored each of its groups, a founder cannot know that the newcomer is wrong.
+    drill_.run_until([] { return false; });
     drill_.computer(2).start(drill_.peers_on(founders_), {{"bootstrap", "true"}});
     if (!expect_refusal(2, "no backup, unlike the other founders")) return false;
     start(2);

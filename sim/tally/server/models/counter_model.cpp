@@ -133,7 +133,7 @@ class CounterStep {
 
   std::string add(Wide delta) {
     if (!fits_64_bits(delta) || !fits_64_bits(own().value + delta)) return "-ERR";
-    own().is_held = state_.holds;
+    own().zero = std::max(own().zero, state_.zero);
     return number_reply(own().value += static_cast<int64_t>(delta));
   }
 
@@ -152,7 +152,7 @@ class CounterStep {
     const Wide added = Wide{allowed} - own().value;
     if (!fits_64_bits(added)) return "-ERR";
     const bool keeps = lifetime ? options_.has("ENX") && own().lifetime : !options_.has("PERSIST");
-    store(own(), allowed, keeps ? own().lifetime : lifetime);
+    store(own(), allowed, keeps ? own().lifetime : lifetime, options_.has("PERSIST"));
     return fmt::format("[:{}, {}]", allowed, number_reply(added));
   }
 
@@ -169,7 +169,8 @@ class CounterStep {
     const bool applies =
         own().exists() ? !options_.has("NX") && verb_ != "SETNX" : !options_.has("XX");
     const std::string old = value_of(own());
-    if (applies) store(own(), value, options_.has("KEEPTTL") ? own().lifetime : lifetime);
+    const bool keeps = options_.has("KEEPTTL");
+    if (applies) store(own(), value, keeps ? own().lifetime : lifetime, !keeps && !lifetime);
     if (verb_ == "SETNX") return number_reply(applies ? 1 : 0);
     return options_.has("GET") ? old : applies ? "+OK" : "nil";
   }
@@ -177,12 +178,15 @@ class CounterStep {
   std::string mset() {
     options_.refuse_if(words_.size() % 2 == 0);
     for (size_t word = 1; word + 1 < words_.size(); word += 2)
-      store(named(word), integer(word + 1), {});
+      store(named(word), integer(word + 1), {}, /*persists=*/true);
     return "+OK";
   }
 
-  void store(Counter& counter, int64_t value, std::optional<ModelLifetime> lifetime) const {
-    counter = lifetime && lifetime->ms == 0 ? Counter{} : Counter{value, lifetime, state_.holds};
+  void store(Counter& counter, int64_t value, std::optional<ModelLifetime> lifetime,
+             bool persists) const {
+    const bool deletes =
+        lifetime ? lifetime->ms == 0 : persists && value == 0 && state_.zero == Zero::kDropped;
+    counter = deletes ? Counter{} : Counter{value, lifetime, std::max(counter.zero, state_.zero)};
   }
 
   // ---- Lifetimes
@@ -209,7 +213,7 @@ class CounterStep {
 
   std::string persist() {
     if (!own().lifetime) return ":0";
-    store(own(), own().value, {});
+    store(own(), own().value, {}, /*persists=*/true);
     return ":1";
   }
 
@@ -238,7 +242,7 @@ class CounterStep {
       all.push_back({state_, ":0"});
     }
     if (is_allowed && (!wants_longer || may_be_longer) && (!wants_shorter || may_be_shorter)) {
-      store(own(), own().value, fresh);
+      store(own(), own().value, fresh, /*persists=*/false);
       all.push_back({state_, ":1"});
     }
     return all;

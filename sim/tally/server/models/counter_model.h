@@ -34,6 +34,13 @@ struct ModelLifetime {
   auto operator<=>(const ModelLifetime&) const = default;
 };
 
+// For how long a write lets its counter exist at 0, without a lifetime.
+enum class Zero : uint8_t {
+  kDropped,  // below feature level 3
+  kHeld,     // at level 3: until the command or its transaction ends
+  kKept,     // until it is deleted
+};
+
 struct ModelCounters {
   struct Key {
     std::string increment;  // empty: a question came first
@@ -44,9 +51,9 @@ struct ModelCounters {
   struct Counter {
     int64_t value = 0;
     std::optional<ModelLifetime> lifetime = {};
-    bool is_held = false;  // the current transaction has written it
+    Zero zero = Zero::kDropped;
 
-    bool exists() const { return value != 0 || lifetime || is_held; }
+    bool exists() const { return value != 0 || lifetime || zero != Zero::kDropped; }
     auto operator<=>(const Counter&) const = default;
   };
 
@@ -55,7 +62,7 @@ struct ModelCounters {
   std::map<std::pair<std::string, std::string>, Key> keys = {};
   // For each counter: it has existed since the scan began, and the scan has not returned it.
   std::array<bool, 2> is_owed = {};
-  bool holds = false;  // in a transaction of feature level 3
+  Zero zero = Zero::kDropped;  // of the current command
 
   auto operator<=>(const ModelCounters&) const = default;
 };

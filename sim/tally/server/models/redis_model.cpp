@@ -92,7 +92,30 @@ std::string RedisModel::expected_reply(const RedisRequest& request, const RespRe
   }
   if (rule->family == kFixed) return std::string(fixed_reply(request.words, cluster_));
   if (rule->family == kConnection) return use_connection(verb, request.words);
-  return step(request, reply, facts.now_ms);
+  begin_commands(facts);
+  std::string allowed = step(request, reply, facts.now_ms);
+  end_commands();
+  return allowed;
+}
+
+// Call this before a command or a transaction.
+void RedisModel::begin_commands(const Facts& facts) {
+  for (ModelCounters state : std::exchange(states_, {})) {
+    for (const Zero zero : {Zero::kDropped, Zero::kHeld, Zero::kKept}) {
+      state.zero = zero;
+      if (facts.zero_min <= zero && zero <= facts.zero_max) states_.insert(state);
+    }
+  }
+}
+
+void RedisModel::end_commands() {
+  for (ModelCounters state : std::exchange(states_, {})) {
+    state.zero = Zero::kDropped;
+    for (ModelCounters::Counter& counter : state.counters) {
+      if (counter.zero == Zero::kHeld) counter.zero = Zero::kDropped;
+    }
+    states_.insert(state);
+  }
 }
 
 // The manual gives the size of a command only roughly. So a transaction may be refused as too long
@@ -142,11 +165,7 @@ std::string RedisModel::execute_transaction(const RespReply& reply, const Facts&
   if (reply.type != '*' || reply.items.size() != transaction.queued.size()) {
     return fmt::format("a list of {} replies", transaction.queued.size());
   }
-  for (ModelCounters state : std::exchange(states_, {})) {
-    if (facts.may_drop) states_.insert(state);
-    state.holds = true;
-    if (facts.may_hold) states_.insert(state);
-  }
+  begin_commands(facts);
   for (size_t i = 0; i < reply.items.size(); ++i) {
     const RedisRequest& request = transaction.queued[i];
     const bool echoes = find_redis_rule(request.words[0])->family != RedisRule::Family::kCounter;
@@ -155,11 +174,7 @@ std::string RedisModel::execute_transaction(const RespReply& reply, const Facts&
     if (allowed == reply.items[i].notation()) continue;
     return fmt::format("{} for '{}' in place {}", allowed, fmt::join(request.words, " "), i + 1);
   }
-  for (ModelCounters state : std::exchange(states_, {})) {
-    state.holds = false;
-    for (ModelCounters::Counter& counter : state.counters) counter.is_held = false;
-    states_.insert(state);
-  }
+  end_commands();
   return reply.notation();
 }
 

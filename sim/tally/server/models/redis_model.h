@@ -23,9 +23,9 @@ class RedisModel {
   // What is true when a reply arrives.
   struct Facts {
     int64_t now_ms = 0;  // by the clock of RedisRequest::sent_at_ms
-    // Whether the group may have been at feature level 3, and whether it may have been below.
-    bool may_hold = true;
-    bool may_drop = false;
+    // The meanings that a write may have had, according to the group's feature level.
+    Zero zero_min = Zero::kKept;
+    Zero zero_max = Zero::kKept;
   };
 
   // The counters are `prefix` and '0' or '1'. With `has_passwords`, the users are those of
@@ -63,6 +63,8 @@ class RedisModel {
   std::string refuse(std::string_view error);
   std::string queue(const RedisRequest& request, const RespReply& reply);
   std::string step(const RedisRequest& request, const RespReply& reply, int64_t now_ms);
+  void begin_commands(const Facts& facts);
+  void end_commands();
   std::string execute_transaction(const RespReply& reply, const Facts& facts);
   std::string use_connection(std::string_view verb, Words words);
   std::string hello(Words words);

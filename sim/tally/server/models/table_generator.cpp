@@ -214,6 +214,11 @@ std::string TableGenerator::draw_selector() {
     if (!text.empty()) text += pick_of({",", " , "});
     text += draw_requirement();
   }
+  if (text.empty() && one_in(8)) {
+    if (!request_.reads()) request_.refusal = 400;
+  } else if (text.empty()) {
+    text = "*";
+  }
   if (!one_in(40)) return in_address(text);
   const size_t size = kLongestSelector + pick(2);
   if (size > kLongestSelector) request_.refusal = 400;
