@@ -132,9 +132,9 @@ class HistoryDrill {
       empty(number);
       at(number).on_node_step = [this, number](const Node& node) {
         if (!node.raft().is_leader()) return;
-        drill_.violate(Oracle::kIdentity, "a cluster has two histories",
-                       fmt::format("two wiped nodes with --bootstrap elect n{} while n1 is down",
-                                   number + 1));
+        drill_.violate(
+            Oracle::kIdentity, "a cluster has two histories",
+            fmt::format("two wiped nodes with --bootstrap elect n{} while n1 is down", number + 1));
       };
       start(number, kThree, "bootstrap");
     }
