@@ -373,7 +373,7 @@ bool LivenessPhase::can_elect_leader() const {
 }
 
 // Returns true if the leader is busy rather than stuck: it has committed new entries during the
-// wait, and a node has yet to apply its last entry, or it has just made way for another.
+// wait, and a node has yet to apply or sync its last entry, or it has just made way for another.
 bool LivenessPhase::has_backlog() const {
   const RaftHost* leader_host = leader();
   if (leader_host == nullptr) {
@@ -386,7 +386,10 @@ bool LivenessPhase::has_backlog() const {
   return status.commit_index > progress_index_max_ &&
          std::ranges::any_of(healed_, [&](uint32_t number) {
            const RaftHost& host = *env_.hosts[number];
-           return host.has_node() && host.status().applied_index < status.last_index;
+           if (!host.has_node()) return false;
+           const NodeStatus node = host.status();
+           return node.applied_index < status.last_index ||
+                  (env_.cluster.reported().durable_index && node.durable_index < status.last_index);
          });
 }
 
