@@ -151,7 +151,8 @@ class LibraryTest(unittest.TestCase):
             self.assertTrue(found["replay"].startswith("locksim run --seed "), found["replay"])
             scenario = self.home / f"{name}.txtpb"
             run(locksim, "shrink", "--seed", found["seed"], "--out", scenario, *flags)
-            return (found, scenario.read_text(encoding="utf-8"),
+            replayed = run(locksim, "run", "--seed", found["seed"], "--json", *flags, code=1)
+            return (json.loads(replayed.splitlines()[-1]), scenario.read_text(encoding="utf-8"),
                     run(locksim, "explain", scenario, code=1))
         finally:
             run("patch", "-R", "-p1", "-i", patch, cwd=self.example)

@@ -1784,7 +1784,8 @@ def test_tallyctl_handles_an_address_of_another_cluster():
         told = ("--identity", good.ctl("identity").stdout.strip())
         both = f"1={good.address(1)},2={foreign.address(1)}"
         for value in range(1, 13):  # half of the clients try the node of the other cluster first
-            expect(good.ctl(*told, "inc", "hits", peers=both).stdout == f"{value}\n", "an increment")
+            said = good.ctl(*told, "inc", "hits", peers=both)
+            expect(said.stdout == f"{value}\n", "an increment")
 
         # This proxy delivers the increment, but breaks the connection before the answer gets back.
         wall = LastWords(good.ports[1], frames=0)
