@@ -28,8 +28,7 @@ std::string foreign_site_error(std::string_view host, std::string_view origin,
   if (!host.empty() && !is_host("localhost") && !is_host("127.0.0.1") && !is_host("[::1]") &&
       !is_host(without_port(own_address))) {
     return fmt::format(
-        "the header Host names another site. This server answers only requests to {} or localhost",
-        own_address);
+        "the header Host names another site. This server answers only requests to {}", own_address);
   }
   if (origin.empty() || equals_in_any_case(origin, fmt::format("http://{}", host))) return {};
   return "the header Origin names another site, whose pages must not use this server";

@@ -87,6 +87,10 @@ std::string apply_config_and_flags(Platform& platform, const Flags& flags, Serve
   for (const ServerOption& option : server_options()) {
     const auto text = flags.options.find(option.name);
     if (text == flags.options.end()) continue;
+    // An unset variable must not turn off passwords, TLS or a restore.
+    if (text->second.empty() && (option.value == "FILE" || option.value == "DIR")) {
+      return fmt::format("{}: the path is empty", flag_of(option.name));
+    }
     const std::string error = set_option(option, text->second, options);
     if (!error.empty()) return fmt::format("{}: {}", flag_of(option.name), error);
     places.erase(option.name);

@@ -1068,6 +1068,8 @@ class MistakesTest(unittest.TestCase):
         self.expect("tallysim sweep", "'--seeds' is missing")
         self.expect("tallyd", "--id is missing")
         self.expect("tallyd --id 1", "--data is missing")
+        for flag in ("--restore", "--redis-users", "--tls"):
+            self.expect(f"tallyd --id 1 {flag} ''", f"{flag}: the path is empty")
         self.expect("tallyd --id 1 --data x", "--peers is missing", "1=HOST:PORT")
         # Some of the error messages above tell the user to run --help. So check that the help texts
         # are readable too.

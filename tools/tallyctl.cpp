@@ -671,8 +671,8 @@ int run(int argc, char** argv) {
                       "hosts web-1 env=prod rack=7",
                       "Store a labelled record, or replace its labels"),
       add_record_verb("merge",
-                      "The table, the id of the record, and the changes: KEY=VALUE sets a label, "
-                      "and KEY- removes it",
+                      "The table, the id of a record or a selector in braces, and the changes: "
+                      "KEY=VALUE sets a label, and KEY- removes it",
                       "hosts web-1 env=test rack-", "Change or remove some labels of a record"),
       add_record_verb("delete",
                       "The table, and the id of a record or a selector in braces; {*} selects all",

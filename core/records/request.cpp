@@ -135,7 +135,8 @@ std::string resolve_all_selector(std::string& text) {
   const size_t first = selector.find_first_not_of(kSpaces);
   if (first == std::string_view::npos) {
     return reads ? ""
-                 : "the selector is empty. To change all records of the table, use the selector *";
+                 : "the selector is empty. To change all records of the table, use the selector *, "
+                   "as in {*} or ?selector=*";
   }
   if (selector[first] == '*' && first == selector.find_last_not_of(kSpaces)) {
     text[static_cast<size_t>(selector.data() - text.data()) + first] = ' ';

@@ -584,7 +584,8 @@ std::string unfounded_text(const std::vector<NodeAnswer>& answers) {
   return fmt::format(
       "there is no leader, because a cluster is founded only when all its first members have met, "
       "and {} {} for {}. If the cluster is new, start what is missing with --bootstrap, and check "
-      "--peers and the network. If it has run before, the waiting nodes have lost their data: see "
+      "the addresses; to choose other first members, empty the data directories. "
+      "If it has run before, the waiting nodes have lost their data: see "
       "'When a majority is lost for good' in docs/counter/troubleshooting.md",
       nodes_text(waiting), waiting.size() == 1 ? "waits" : "wait",
       nodes_text({missing.begin(), missing.end()}));

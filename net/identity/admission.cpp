@@ -52,6 +52,11 @@ net::Refusal Admission::check(const net::Hello& hello) {
   if (is_first_meeting && hello.restored_from() != file_.restored_from()) {
     return net::REFUSAL_OTHER_BACKUP;
   }
+  // A node that joins a restored cluster comes from the same backup.
+  const bool is_joining = file_.was_added() && file_.group_identity() == 0;
+  if (is_joining && hello.identity() != 0 && hello.restored_from() != file_.restored_from()) {
+    file_.store_restored_from(hello.restored_from());
+  }
   file_.remember_peer(id, hello.directory_id(), hello.was_added());
   return net::REFUSAL_NONE;
 }

@@ -1,15 +1,19 @@
 #include "net/identity/client_rule.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
 
 #include "core/check.h"
+#include "core/text.h"
 #include "net/system/address.h"
 
 namespace tally {
 namespace {
+
+constexpr size_t kAddressesBytesMax = 300;
 
 // The nodes that answer for one cluster.
 using Witnesses = std::vector<const IdentityClaim*>;
@@ -27,6 +31,18 @@ bool belongs_to(const Witnesses& witnesses, const std::string& address, const Id
     return names(*witness, address) ||
            (own != nullptr && own->was_added && names(*own, witness->address));
   });
+}
+
+std::string doubt_text(const IdentityClaim& witness, size_t count, size_t listed_count) {
+  const std::string others =
+      fmt::format("{}", fmt::join(witness.member_addresses, ", ")).substr(0, kAddressesBytesMax);
+  return fmt::format(
+      "only {} of the {} listed addresses {} to this node's cluster{}, so it may be another "
+      "cluster. If it is the right one, list only {} in --peers, or give --identity with the word "
+      "that 'tallyctl identity' prints for that list",
+      count, listed_count, count == 1 ? "belongs" : "belong",
+      others.empty() ? "" : fmt::format(" (its other members are at {})", printable(others)),
+      witness.address);
 }
 
 }  // namespace
@@ -73,11 +89,7 @@ bool KeptIdentity::choose(const std::vector<IdentityClaim>& claims,
   trusts_nameless_ = winner == 0u;
   doubt_ = winner || clusters.size() != 1
                ? ""
-               : fmt::format(
-                     "only {} of the {} listed addresses {} to this node's cluster, so it may be "
-                     "another cluster. If it is the right one, list only its addresses in --peers, "
-                     "or give --identity with the word that 'tallyctl identity' prints for them",
-                     most, listed.size(), most == 1 ? "belongs" : "belong");
+               : doubt_text(*clusters.begin()->second.front(), most, listed.size());
   return true;
 }
 

@@ -99,7 +99,7 @@ class NodeFile {
   // and does not reveal their ids. It serves as a fresh identity, so that a group whose nodes all
   // go back to release 1d7198a1, and forget theirs, usually gets the same one again.
   uint64_t fingerprint(const std::vector<Member>& members) const;
-  // The checksum of the backup from which this node was founded, or 0.
+  // The checksum of the backup from which this node's group was founded, or 0.
   uint64_t restored_from() const { return content_.restored_from(); }
   void store_restored_from(uint64_t checksum);
   // Returns true for a founder that has taken part in no election, and so has promised nothing.

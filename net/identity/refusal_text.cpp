@@ -104,6 +104,12 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal, const No
           identity_text(hello.identity()), identity_text(own.group_identity()),
           own.peer_directory_id(NodeId(id)) == 0 ? "" : ", and knew a different data directory");
     case net::REFUSAL_OTHER_DIRECTORY:
+      if (own.awaits_founders() && hello.was_added() && hello.identity() == 0) {
+        return fmt::format(
+            "node {0} was started with --join, but the cluster is not founded. If the cluster is "
+            "new, empty the data directory of node {0}, and start it with --bootstrap",
+            id);
+      }
       return fmt::format(
           "node {} has a different data directory than before: its disk was wiped or replaced, or "
           "its option --data is wrong. {}",

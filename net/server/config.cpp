@@ -85,7 +85,7 @@ std::vector<ServerOption> make_table() {
       {.name = "restore",
        .value = "FILE",
        .help = "With --bootstrap: the new cluster begins with the data in this file of 'tallyctl "
-               "backup'. Give all nodes the same file. Later starts ignore this flag",
+               "backup'. Give all nodes the same file. A node with other data does not start",
        .member = &Options::restore,
        .is_flag_only = true},
       {.name = "join",

@@ -128,9 +128,11 @@ std::string GroupDirectory::adopt() {
   const bool has_first_members = !node_file_.was_added() && node_file_.members().members.empty();
   const auto is_same = [](NodeId own, uint64_t given) { return own.value() == given; };
   if (has_first_members && !std::ranges::equal(node_file_.voters(), voters_of(options_), is_same)) {
-    log_("warning", fmt::format("--peers lists other nodes than the data directory, so only its "
-                                "addresses are used. To change the members, use '{}'",
-                                members_command_text(name_)));
+    log_("warning",
+         "--peers lists other nodes than the data directory, so only its addresses are used. " +
+             (node_file_.awaits_founders()
+                  ? "To found a new cluster with other members, empty the data directories"
+                  : fmt::format("To change the members, use '{}'", members_command_text(name_))));
   }
   if (options_.bootstrap || options_.join) {
     log_("info", fmt::format("{} ignored: this node has used its data directory before",

@@ -54,7 +54,8 @@ bool is_worth_logging(NoteKind kind) {
 
 void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDirectory& directory) {
   for (const Note& note : node.last_notes()) {
-    if (is_worth_logging(note.kind)) line("info", note_text(note));
+    const bool is_futile = note.kind == NoteKind::election_timeout && !missing_founders_.empty();
+    if (is_worth_logging(note.kind) && !is_futile) line("info", note_text(note));
     if (note.kind == NoteKind::session_table_full || is_impossible(note.kind)) {
       event(
           note_text(note) +

@@ -509,6 +509,11 @@ void HostedGroup::refuse(const Envelope& request, Outcome outcome, Reason reason
 // write.
 void HostedGroup::submit_or_hold_request(Envelope&& envelope) {
   has_new_input_ = true;
+  auto* query = std::get_if<QueryRequest>(&std::get<ClientRequest>(envelope.message).operation);
+  // The state of a node that belongs to no cluster yet is not out of date, but made up.
+  if (query != nullptr && query->stale) {
+    query->stale = !node_file_.awaits_founders() && !node_file_.is_waiting_to_join();
+  }
   if (batching_.is_holding() && !is_read(std::get<ClientRequest>(envelope.message))) {
     held_requests_.push_back(std::move(envelope));
   } else {

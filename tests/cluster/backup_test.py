@@ -118,6 +118,21 @@ def test_a_node_starts_only_with_a_backup_that_it_restores_or_comes_from():
         expect_counts(cluster, 8, 703)
 
 
+def test_a_node_that_has_joined_a_restored_cluster_comes_from_its_backup():
+    with backed_up(nodes=2, starts=1) as (cluster, restore):
+        expect_counts(cluster, 6, 701)
+        cluster.ctl("backup", str(cluster.home / "later"))
+        wipe(cluster, 1)
+        cluster.start(1, *restore)
+        cluster.join(2)
+        cluster.ctl("members", "add", f"2={cluster.address(2)}")
+        cluster.stop(2)
+        cluster.start(2, "--restore", str(cluster.home / "later"))
+        expect("nothing was restored" in last_words(cluster, 2), cluster.log(2))
+        cluster.start(2, *restore)
+        expect_counts(cluster, 6, 701)
+
+
 def test_a_survivor_whose_groups_have_only_the_backup_keeps_them():
     with backed_up(nodes=1) as (old, restore), unstarted(flags=old.flags) as new:
         new.entry = TOO_SMALL_FOR_A_LOG

@@ -18,6 +18,7 @@ def expect_wait_for(cluster, missing):
     time.sleep(2)  # enough for an election
     cluster.ctl("--timeout-ms", "1000", "inc", "hits", code=3)
     cluster.ctl("--timeout-ms", "1000", "get", "hits", code=3)
+    cluster.ctl("--timeout-ms", "1000", "get", "hits", "--stale", code=3)
     said = cluster.ctl("status", code=3)
     expect(f"wait for node {missing}." in said.stdout + said.stderr, said)
 
@@ -77,7 +78,21 @@ def test_a_founder_that_reaches_only_one_other_follows_it():
         for node in cluster.ids:
             cluster.start(node)
         expect(cluster.ctl("--timeout-ms", "30000", "inc", "hits").stdout == "1\n", "founded")
+        cluster.heal()
         cluster.wait_equal()
+
+
+def test_a_first_member_with_join_answers_no_read_and_is_told_what_to_do():
+    with unstarted() as cluster:
+        cluster.join(3)
+        cluster.wait_log(3, "has read its disk")
+        cluster.ctl("--timeout-ms", "1000", "get", "hits", "--stale", code=3)
+        cluster.start(1)
+        cluster.start(2)
+        cluster.wait_log(1, "node 3 was started with --join, but the cluster is not founded")
+        wipe(cluster, 3)
+        cluster.start(3)
+        expect(cluster.ctl("--timeout-ms", "30000", "inc", "hits").stdout == "1\n", "founded")
 
 
 if __name__ == "__main__":

@@ -140,6 +140,14 @@ TEST(ClientRule, ANodeWithoutAnIdentityNeedsAMajorityToo) {
   EXPECT_TRUE(kept.admit(fresh));
 }
 
+TEST(ClientRule, ARefusalSaysWhatTheNodeKnowsAndWhatToList) {
+  KeptIdentity kept;
+  kept.choose({{.identity = kOurs, .address = "a:1", .member_addresses = {"x:1", "y:1"}}}, kListed,
+              false);
+  EXPECT_NE(kept.objection(kOurs).find("are at x:1, y:1"), std::string::npos);
+  EXPECT_NE(kept.objection(kOurs).find("list only a:1 in --peers"), std::string::npos);
+}
+
 TEST(ClientRule, AQuestionToOneNodeDoesNotShortenTheList) {
   KeptIdentity kept(std::make_shared<IdentityOptions>(IdentityOptions{.listed = kListed}));
   kept.choose({{.identity = kTheirs, .address = "a:1"}}, {"a:1"}, false);
