@@ -34,8 +34,7 @@ void add_copy(std::string_view bytes, const Marker& marker, std::vector<ScannedB
   }
   const auto place = std::ranges::find_if(
       batches, [&](const ScannedBatch& each) { return each.header.position >= marker.end(); });
-  batch.is_only_copy = place == batches.end() || place->header.position != marker.end();
-  if (batch.is_only_copy) {
+  if (place == batches.end() || place->header.position != marker.end()) {
     batches.insert(place, std::move(batch));
   } else {
     place->copy_offset = batch.copy_offset;

@@ -19,7 +19,6 @@ struct ScannedBatch {
   bool has_reset = false;
   bool completes_repair = false;
   uint64_t copy_offset = 0;  // 0: it has no whole copy
-  bool is_only_copy = false;
 
   bool begins_segment() const { return header.position.offset == kSegmentRecordBytes; }
   // Where the write of this batch began: at the segment's header, if it is the first one.

@@ -66,7 +66,7 @@ uint64_t LogWatch::on_synced(std::string_view bytes) {
   });
   if (marker) on_slot_synced(*marker, has_copy);
   // A full disk may have taken only a part of the batch.
-  if (batch_end > bytes.size() || std::ranges::count(restored_, batch.position) > 0) return 0;
+  if (batch_end > bytes.size() || std::ranges::count(restorable_, batch.position) > 0) return 0;
   synced_batch_ = batch;
   has_synced_vote_ = has_vote;
   awaited_slot_count_ = has_vote || confirms_syncs_ ? 2 : 1;
@@ -168,9 +168,9 @@ void LogWatch::before_start() {
     marked_batch_ = std::max(marked_batch_, marker.batch);
   }
   has_unmarked_start_ = !end.file.empty() && marked_end < end.segment.batches.back().end();
-  restored_.clear();
+  restorable_.clear();
   for (const ScannedBatch& batch : end.segment.batches) {
-    if (batch.is_only_copy) restored_.push_back(batch.header.position);
+    if (batch.copy_offset != 0) restorable_.push_back(batch.header.position);
   }
 }
 

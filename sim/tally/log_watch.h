@@ -75,8 +75,8 @@ class LogWatch {
   // The newest batch whose copy a sync has made durable, and the marker before that copy.
   uint64_t copied_batch_ = 0;
   LogPosition copied_at_;
-  // The batches that the start has found only in their copies. The node writes them again.
-  std::vector<LogPosition> restored_;
+  // The batches that had a copy at the start. The node writes those again that it could not read.
+  std::vector<LogPosition> restorable_;
   BatchHeader synced_batch_;  // the last one
   bool has_synced_vote_ = false;
   // A batch that is synced, but does not count as durable before its slots and the bookmark are.

@@ -114,7 +114,8 @@ void NeedlessElections::on_send(const TallyHost& host, const Envelope& envelope,
     if (std::holds_alternative<ReadIndexRequest>(forwarded->operation)) return;
     Unanswered& unanswered = nodes_[host.number()].unanswered[node_of(envelope.to)];
     if (unanswered.ids.empty()) unanswered.since = host.clock();
-    unanswered.ids.push_back(forwarded->request_id);
+    (unanswered.has_answer ? unanswered.later_ids : unanswered.ids)
+        .push_back(forwarded->request_id);
   } else if (const auto* timeout_now = std::get_if<TimeoutNow>(&envelope.message)) {
     handover_candidacies_.insert({node_of(envelope.to), timeout_now->term + 1});
   } else if (const auto* request = std::get_if<VoteRequest>(&envelope.message)) {
@@ -174,7 +175,10 @@ void NeedlessElections::after_step(const TallyHost& host, RaftOracles& oracles) 
   if (node.leading_term != Term(0) && !raft.is_leader() && raft.term() == node.leading_term) {
     check_step_down(host, node, oracles);
   }
-  std::erase_if(node.unanswered, [](const auto& each) { return each.second.has_answer; });
+  for (auto& [leader, unanswered] : node.unanswered) {
+    if (!unanswered.has_answer) continue;
+    unanswered = {.since = host.clock(), .ids = std::move(unanswered.later_ids)};
+  }
   if (raft.is_leader()) track_commits(host, node);
   if (node.pending_leader != kNoNode && node.pending_leader_term == raft.term()) {
     node.leader = node.pending_leader;
@@ -215,7 +219,9 @@ void NeedlessElections::after_step(const TallyHost& host, RaftOracles& oracles) 
 void NeedlessElections::check_votes(const TallyHost& host, const ObservedNode& node,
                                     RaftOracles& oracles) const {
   const HardState& now = host.node().raft().hard_state();
-  if (now != node.hard_state && now.voted_for != kNoNode && now.voted_for != host.id()) {
+  const bool is_for_other =
+      now.voted_for != kNoNode && now.voted_for != kForgottenVote && now.voted_for != host.id();
+  if (now != node.hard_state && is_for_other) {
     // Normally, a node must not vote while it still hears from its leader. Skip this check if a
     // leader has asked the candidate to take over.
     const Candidacy candidacy(now.voted_for, now.term);

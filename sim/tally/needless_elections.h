@@ -80,7 +80,8 @@ class NeedlessElections {
   struct Unanswered {
     Time since;
     std::vector<uint64_t> ids;
-    bool has_answer = false;  // which the node handles in its next step
+    bool has_answer = false;               // which the node handles in its next step
+    std::vector<uint64_t> later_ids = {};  // those that it forwards in that step
   };
   // What a follower has told its leader about its log.
   struct FollowerLog {

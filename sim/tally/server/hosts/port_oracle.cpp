@@ -108,8 +108,11 @@ bool PortOracle::is_behind_fence(const PortRequest& request) const {
   const VirtualTime named_since =
       is_orphan ? std::min(request.connected_at, request.sent_at - ten_seconds)
                 : request.sent_at - ten_seconds;
+  // In a group that serves, the last answers are late only if they wait for room for a session.
+  const bool awaits_answers = oracles_.answers().rejected_port_at(host) >= host.successor_at() &&
+                              host.successor_at() >= request.connected_at - naming_time;
   return host.successor_at() >= named_since - naming_time &&
-         !oracles_.answers().must_serve(host, request.connected_at);
+         (awaits_answers || !oracles_.answers().must_serve(host, request.connected_at));
 }
 
 void PortOracle::judge_redis_end(const PortRequest& request) {
