@@ -12,7 +12,7 @@ import time
 import urllib.error
 import urllib.request
 
-from cluster import Cluster, expect, wait_for
+from cluster import Cluster, TooSlow, expect, wait_for
 from tls_test import certificates
 import testing
 
