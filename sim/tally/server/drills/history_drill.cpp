@@ -12,6 +12,7 @@
 #include "net/admin/health.h"
 #include "net/admin/members.h"
 #include "net/admin/unsafe_recover.h"
+#include "net/identity/refusal_policy.h"
 #include "net/identity/word.h"
 #include "sim/tally/server/drills/drill.h"
 #include "sim/tally/server/platform/addresses.h"
@@ -219,6 +220,9 @@ class HistoryDrill {
     }
     drill_.wait(ms(1500));
     shut_down(0);
+    if (flip()) {
+      for (const uint32_t number : {1u, 2u}) restart_with_files_of_release_0_8(number);
+    }
     drill_.wait(ms(static_cast<int64_t>(drill_.pick(5000))));
     start(0, kThree, "bootstrap");
     return drill_.expect("n1 runs again", [&] { return at(0).node() != nullptr; });
@@ -250,6 +254,23 @@ class HistoryDrill {
     SimDisk::Files files = at(number).disk().copy();
     std::erase_if(files, [](const auto& file) { return !file.first.ends_with("NODE"); });
     at(number).disk().restore(files);
+  }
+
+  // A file NODE of 0.8.0 awaits no founders. Only the file REFUSED then holds the node back.
+  void restart_with_files_of_release_0_8(uint32_t number) {
+    constexpr std::string_view kWait = "awaits_founders: true\n";
+    at(number).lose_power();
+    SimDisk::Files files = at(number).disk().copy();
+    for (auto& [name, text] : files) {
+      if (!name.ends_with("NODE") || !contains(text, kWait)) continue;
+      const std::string objection = name.substr(0, name.rfind("NODE")).append(kObjectionFile);
+      if (std::ranges::count(files, objection, &SimDisk::Files::value_type::first) == 0) continue;
+      text.erase(text.find(kWait), kWait.size());
+      text.erase(text.rfind("# checksum"));
+      text += fmt::format("# checksum {:016x}\n", name_id(text));
+    }
+    at(number).disk().restore(files);
+    start(number, kThree, "bootstrap");
   }
 
   // The wait is for the other groups, and for the files NODE.
