@@ -76,11 +76,11 @@ EVP_MAC_CTX* begin_hmac(const std::string& key) {
   return context.get();
 }
 
+}  // namespace
+
 std::string checksum_line(std::string_view text) {
   return fmt::format("{}{:016x}\n", kChecksumPrefix, XXH3_64bits(text.data(), text.size()));
 }
-
-}  // namespace
 
 uint64_t name_id(std::string_view name) { return XXH3_64bits(name.data(), name.size()); }
 

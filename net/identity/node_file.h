@@ -33,6 +33,8 @@ Member from_message(const net::Member& message);
 
 // Returns true if `directory` contains a file NODE.
 bool has_node_file(Platform& platform, const std::string& directory);
+// Returns the last line of a file NODE whose other lines are `text`.
+std::string checksum_line(std::string_view text);
 // Finds the directory in which the Raft group `group` stores its files, by looking for the identity
 // file "NODE". Looks in `data` first, and then in `data`/`group`. Returns `data` if the file is in
 // neither place.

@@ -266,8 +266,8 @@ class HistoryDrill {
       const std::string objection = name.substr(0, name.rfind("NODE")).append(kObjectionFile);
       if (std::ranges::count(files, objection, &SimDisk::Files::value_type::first) == 0) continue;
       text.erase(text.find(kWait), kWait.size());
-      text.erase(text.rfind("# checksum"));
-      text += fmt::format("# checksum {:016x}\n", name_id(text));
+      text.resize(text.size() - checksum_line({}).size());
+      text += checksum_line(text);
     }
     at(number).disk().restore(files);
     start(number, kThree, "bootstrap");
