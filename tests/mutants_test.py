@@ -16,8 +16,9 @@ import mutants_raft  # noqa: E402
 import testing  # noqa: E402
 
 
-def mutants_of(text):
-    return mutants_draw.Source("core/a.cpp", text).mutants()
+def mutants_of(text, deleting=False):
+    places = mutants_draw.Source("core/a.cpp", text).mutants()
+    return [each for each in places if (each[0].kind == "delete") == deleting]
 
 
 def conditions_of(body):
@@ -45,6 +46,19 @@ class Drawing(unittest.TestCase):
             while (true) run();
             if (kept) { note(kOne); } else { run(); }"""), ["kept"])
 
+    def test_finds_statements_but_no_declarations(self):
+        found = mutants_of("""struct A { A(const A&) = delete; int x = 0; void f(); };
+            void function() {
+              for (i = 0; i < n; ++i) sum += i;
+              std::vector<int> v = g();
+              if (a) b->c(1).d = 2; else ++e;
+              switch (k) { case Kind::kOne: run([&] { v.clear(); }); break; }
+              note(kOne);
+              return h();
+            }""", deleting=True)
+        self.assertEqual([each[0].condition for each in found], [
+            "sum += i", "b->c(1).d = 2", "++e", "run([&] { v.clear(); })", "v.clear()"])
+
     def test_changes_operands_at_any_depth(self):
         [mutants] = mutants_of("bool function() { return a<b>() || !(c <= d && e); }")
         self.assertEqual([one.change for one in mutants], [
@@ -65,7 +79,7 @@ class Drawing(unittest.TestCase):
         self.assertEqual(drawn[:50], mutants_draw.draw(conditions, 1, 50))
         self.assertNotEqual(drawn, mutants_draw.draw(conditions, 2, 150))
         self.assertEqual({one.file.split("/")[0] for one in drawn}, set(mutants_draw.FOLDERS))
-        self.assertEqual(len({one.kind for one in drawn}), 5)
+        self.assertEqual(len({one.kind for one in drawn}), 6)
         for path in mutants_draw.LEFT_OUT:
             self.assertTrue((TOP / path).exists(), path)
 
@@ -102,6 +116,22 @@ class Switching(unittest.TestCase):
             self.assertEqual(run("", mutants[1].name), ("010000", 6, 5, 0))
             self.assertIn("has no mutant typo", run("typo", "typo")[0])
 
+    def test_a_deleted_statement_keeps_the_else_behind_it(self):
+        text = """#include <cstdio>
+            int main() {
+              int x = 0;
+              for (int a : {0, 1}) if (a > 0) x += a < 2 ? 1 : 5; else x += 10;
+              std::printf("%d", x);
+            }"""
+        deletions = [each[0] for each in mutants_of(text, deleting=True)]
+        mutants = deletions + [one for each in mutants_of(text) for one in each]
+        with tempfile.TemporaryDirectory() as name:
+            subprocess.run(["g++", "-std=c++20", f"-I{TOP}", "-xc++", "-", "-o", f"{name}/a"],
+                           input=mutants_draw.rewrite(text, mutants), text=True, check=True)
+            self.assertEqual([subprocess.check_output(f"{name}/a", text=True, env={
+                "TALLY_MUTANT": chosen}) for chosen in ("", *(one.name for one in deletions))],
+                ["11", "10", "1", ""])
+
 
 class Judging(unittest.TestCase):
     def judge(self, seconds):
@@ -110,7 +140,7 @@ class Judging(unittest.TestCase):
 
         def block(first_seed, differs, failure=None):
             counts = {mutant.name: mutants_raft.Counts(5, differs, 0)}
-            return mutants_raft.Block(first_seed, 1.0, 100, counts, failure)
+            return mutants_raft.Block(first_seed, 1.0, "digest", counts, failure)
 
         failed = block(21, 1, {"oracle": "check", "clause": "", "seed": 23})
         with mock.patch.object(mutants_raft, "sweep_block", return_value=failed) as sweep:

@@ -1,7 +1,8 @@
-"""Finds the conditions in Tally's sources, draws mutants of them, and puts these behind switches.
+"""Finds places in Tally's sources, draws mutants of them, and puts these behind switches.
 
-A condition is what `if`, `while`, `for` or `?:` tests, or a comparison or a chain of && or || that
-is returned or assigned. The sources are not parsed: clang-format puts spaces around binary
+A place is a condition or a statement. A condition is what `if`, `while`, `for` or `?:` tests, or a
+comparison or a chain of && or || that is returned or assigned. A statement is an assignment or a
+call, and its mutant deletes it. The sources are not parsed: clang-format puts spaces around binary
 operators and never around the brackets of a template, which is enough to tell them apart.
 """
 
@@ -32,6 +33,11 @@ NOT_CODE = re.compile(r'R"(?P<end>[^()\\\s]{0,16})\(.*?\)(?P=end)"|//[^\n]*|/\*.
 COMPARISON = r"(?<=\s)(?:<=?|>=?)(?=\s)"
 ASSIGNMENT = r"(?<=\s)(?:[-+*/%&|^]|<<|>>)?=(?=\s)"
 BEFORE_EXPRESSION = re.compile(r"(?:[;,(\[{?]|\s[-+*/&|]?=\s|:\s|\breturn)\Z")
+BEFORE_STATEMENT = re.compile(r"[;{}]|\belse\b|\b(?:case [\w:]+|default):(?=\s)|"
+                              r"\b(?:if|while|for) \(")
+# How a statement looks without the contents of its brackets. A declaration has two names in a row.
+STATEMENT = re.compile(r"(?!return\b|break\b|continue\b)(?:\+\+|--|\*)?[a-z][\w:]*"
+                       rf"(?:\(\)|\[\]|\s*(?:\.|->)\w+)*(?:\s+{ASSIGNMENT}.*)?", re.S)
 BOUNDARIES = {"<": ("less", "<="), "<=": ("less_equal", "<"),
               ">": ("greater", ">="), ">=": ("greater_equal", ">")}
 
@@ -44,8 +50,8 @@ class Mutant:
     name: str
     file: str
     line: int
-    condition: str
-    kind: str  # negate, true, false, drop or boundary
+    condition: str  # or the statement
+    kind: str  # negate, true, false, drop, boundary or delete
     change: str  # for people
     chain: Span  # the chain of && or || that contains the operand, or else the operand
     operand: Span
@@ -102,7 +108,7 @@ class Source:
         return [self.trim(start, end) for start, end in zip(edges[::2], edges[1::2])]
 
     def end_of_expression(self, at: int) -> int:
-        while self.code[at] not in ";,)]}":
+        while at < len(self.code) and self.code[at] not in ";,)]}":
             at = self.partner.get(at, at) + 1
         return at
 
@@ -150,6 +156,33 @@ class Source:
                        and not self.find(ASSIGNMENT, span)
                        and not any(start <= span[0] < end for start, end in told)})
 
+    def outline(self, span: Span) -> str:
+        """Returns the code of the span without the contents of its brackets."""
+        text, at = "", span[0]
+        while at < span[1]:
+            text += self.code[at]
+            at = self.partner[at] if self.code[at] in "([{" else at + 1
+        return text
+
+    def statements(self) -> list[Span]:
+        told = [(call.start(), self.partner[call.end() - 1]) for call in TELLS.finditer(self.code)]
+        found = []
+        for match in BEFORE_STATEMENT.finditer(self.code.rstrip()[:-1]):
+            at = self.partner[match.end() - 1] + 1 if match.group()[-1] == "(" else match.end()
+            if match.group() == ";" and self.code[self.end_of_block(at)] == ")":
+                continue  # the head of a loop
+            span = self.trim(at, self.end_of_expression(at))
+            if (span[0] < span[1] and self.code.startswith(";", span[1])
+                    and STATEMENT.fullmatch(self.outline(span))
+                    and not any(start <= span[0] < end for start, end in told)):
+                found.append(span)
+        return found
+
+    def end_of_block(self, at: int) -> int:
+        while at < len(self.code) - 1 and self.code[at] not in ")]}":
+            at = self.partner.get(at, at) + 1
+        return min(at, len(self.code) - 1)
+
     def operands(self, span: Span, chain: Span) -> Iterator[tuple[Span, Span, str]]:
         """Yields (operand, its chain, && or ||) for all operands at any depth, and for `span`
         itself, without an operator, if it is no chain.
@@ -195,19 +228,23 @@ class Source:
         return made
 
     def mutants(self) -> list[list[Mutant]]:
-        """Returns the possible mutants of each condition."""
+        """Returns the possible mutants of each place."""
         seen: collections.Counter[str] = collections.Counter()
-        found = []
-        for span in self.conditions():
+
+        def stem_of(span: Span) -> str:
             text = "".join(self.quote(span).split())
             seen[text] += 1
             stem = f"{self.file.removesuffix('.cpp')}/{digest(f'{text} {seen[text]}')[:6]}"
-            found.append(self.mutants_of(span, stem.replace("/", "-")))
-        return found
+            return stem.replace("/", "-")
+
+        found = [self.mutants_of(span, stem_of(span)) for span in self.conditions()]
+        return found + [[Mutant(f"{stem_of(span)}-delete", self.file,
+                                self.text.count("\n", 0, span[0]) + 1, self.quote(span), "delete",
+                                "deleted", span, span, "")] for span in self.statements()]
 
 
 def all_mutants(top: pathlib.Path) -> list[list[Mutant]]:
-    """Returns the possible mutants of each condition in the tree."""
+    """Returns the possible mutants of each place in the tree."""
     files = sorted(path.relative_to(top).as_posix()
                    for folder in FOLDERS for path in (top / folder).rglob("*.cpp")
                    if path.name != "invariants.cpp")  # these are oracles
@@ -215,8 +252,8 @@ def all_mutants(top: pathlib.Path) -> list[list[Mutant]]:
             for mutants in Source(file, (top / file).read_text(encoding="utf-8")).mutants()]
 
 
-def draw(conditions: list[list[Mutant]], seed: int, count: int) -> list[Mutant]:
-    """Draws `count` conditions, and for each a kind of change, and then a mutant of this kind.
+def draw(places: list[list[Mutant]], seed: int, count: int) -> list[Mutant]:
+    """Draws `count` places, and for each a kind of change, and then a mutant of this kind.
 
     All draws are keyed by names. So a larger count only adds mutants, and an edit of the sources
     leaves the rest of the draw alone.
@@ -225,7 +262,7 @@ def draw(conditions: list[list[Mutant]], seed: int, count: int) -> list[Mutant]:
         return digest(f"{seed} {key}")
 
     drawn = []
-    for mutants in sorted(conditions, key=lambda each: rank(each[0].name))[:count]:
+    for mutants in sorted(places, key=lambda each: rank(each[0].name))[:count]:
         kind = min({one.kind for one in mutants}, key=lambda one: rank(mutants[0].name, one))
         drawn.append(min((one for one in mutants if one.kind == kind),
                          key=lambda one: rank("mutant", one.name)))
@@ -241,6 +278,11 @@ def rewrite(text: str, mutants: Iterable[Mutant]) -> str:
         switch = mutant.name.replace("-", "_")
         head += ("[[gnu::init_priority(200)]] static tally::mutant::Switch "
                  f'{switch}("{mutant.name}");\n')
+        if mutant.kind == "delete":
+            start, stop = mutant.chain
+            edits.append((start, (1, -stop, -1), f"{switch}.deletes() ? void() : void(", 0))
+            edits.append((stop, (0,), ")", 0))
+            continue
         call, end = f"{switch}.{mutant.call}bool(", "))"
         if mutant.operator:
             call, end = f"{switch}.{mutant.call}", ")"

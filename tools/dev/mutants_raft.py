@@ -1,4 +1,4 @@
-"""Draws mechanical mutants of Tally's conditions, and reports which of them a sweep catches.
+"""Draws mechanical mutants of Tally's code, and reports which of them a sweep catches.
 
 All mutants are built into one tallysim, with variants.py. TALLY_MUTANT=NAME switches
 one of them on.
@@ -46,7 +46,7 @@ class Block:
     """The result of sweeping BLOCK_SEEDS seeds, or fewer if one has failed."""
     first_seed: int
     cpu_s: float
-    events: int
+    digest: str
     counts: dict[str, Counts]
     failure: Report | None  # oracle, clause, seed
 
@@ -107,7 +107,7 @@ def sweep_block(program: pathlib.Path, first_seed: int, counted: list[str], swit
     if process.returncode != 0 and not failures:
         raise bugs.Failed(f"ends with code {process.returncode} in the seeds from {first_seed}, "
                           f"with the mutant '{switched_on}':\n{output.rstrip()}")
-    return Block(first_seed, usage.ru_utime + usage.ru_stime, lines[-1]["events"], counts,
+    return Block(first_seed, usage.ru_utime + usage.ru_stime, lines[-1]["digest"], counts,
                  failures[0] if failures else None)
 
 
@@ -139,7 +139,7 @@ def judge(program: pathlib.Path, mutant: Mutant, clean: list[Block], seconds: fl
         report["seeds"] += BLOCK_SEEDS
         report["reached"] += block.counts[mutant.name].reached
         report["changed"] += block.counts[mutant.name].changed
-        report["alters_runs"] |= block.events != plain.events
+        report["alters_runs"] |= block.digest != plain.digest
         if spent >= seconds:
             break
         if block.failure:
@@ -184,7 +184,7 @@ def fate(report: Report) -> str:
         return "caught"
     if not report["reached"]:
         return "never reached"
-    return "changed decisions" if report["changed"] else "changed no decision"
+    return "changed runs" if report["alters_runs"] else "changed no run"
 
 
 def print_report(report: Report) -> None:
@@ -194,14 +194,14 @@ def print_report(report: Report) -> None:
     else:
         result = (f"reached {report['reached']:,} times in {report['seeds']} seeds, changed "
                   f"{report['changed']:,} decisions, and "
-                  f"{'the' if report['alters_runs'] else 'not the'} number of events")
+                  f"{'some' if report['alters_runs'] else 'no'} runs")
     print(f"{'caught  ' if report['caught'] else 'SURVIVES'} {report['mutant']}\n"
           f"    {report['file']}:{report['line']}: `{report['condition']}` {report['change']}\n"
           f"    {result}")
 
 
 def print_summary(reports: list[Report]) -> None:
-    fates = ("caught", "changed decisions", "changed no decision", "never reached")
+    fates = ("caught", "changed runs", "changed no run", "never reached")
     print(f"\n{'':8} {'mutants':>8}  " + "  ".join(fates))
     for folder in (*mutants_draw.FOLDERS, ""):
         found = [fate(one) for one in reports if one["file"].startswith(folder)]
@@ -212,16 +212,18 @@ def print_summary(reports: list[Report]) -> None:
 
 
 def choose(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> list[Mutant]:
-    conditions = mutants_draw.all_mutants(bugs.TOP)
+    places = [mutants for mutants in mutants_draw.all_mutants(bugs.TOP)
+              if mutants[0].file.startswith(tuple(arguments.folder or [""]))]
     if arguments.only:
-        known = {one.name: one for mutants in conditions for one in mutants}
+        known = {one.name: one for mutants in places for one in mutants}
         for name in arguments.only:
             if name not in known:
-                parser.error(f"there is no mutant {name}; a name changes with its condition")
+                parser.error(f"there is no mutant {name}; a name changes with its code")
         return [known[name] for name in dict.fromkeys(arguments.only)]
-    if not 1 <= arguments.count <= len(conditions):
-        parser.error(f"--count must be from 1 to {len(conditions)}, the number of conditions")
-    return mutants_draw.draw(conditions, arguments.draw, arguments.count)
+    if not 1 <= arguments.count <= len(places):
+        parser.error(f"--count must be from 1 to {len(places)}, the number of conditions and "
+                     "statements")
+    return mutants_draw.draw(places, arguments.draw, arguments.count)
 
 
 def make_parser() -> argparse.ArgumentParser:
@@ -231,6 +233,8 @@ def make_parser() -> argparse.ArgumentParser:
                         help="the seed that chooses the mutants (default: 1)")
     parser.add_argument("--count", type=int, default=150, metavar="N",
                         help="how many mutants to draw (default: 150)")
+    parser.add_argument("--in", action="append", dest="folder", metavar="FOLDER",
+                        help="draw only from this folder, such as core/raft; may be repeated")
     parser.add_argument("--only", action="append", metavar="NAME",
                         help="judge this mutant afresh, instead of a draw; may be repeated")
     parser.add_argument("--seconds", type=float, default=15, metavar="S",

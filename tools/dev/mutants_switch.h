@@ -56,6 +56,8 @@ class Switch {
 
   constexpr bool negate(bool original) { return force(!original, original); }
 
+  constexpr bool deletes() { return chain(force(true, false)); }
+
   // Turns < into <=, <= into <, and likewise for >.
   template <class Compare, class Left, class Right>
   constexpr bool move_boundary(Compare compare, const Left& left, const Right& right) {
