@@ -25,6 +25,8 @@ struct NodeConfig : NodeLimits {
   // False: the Network delivers each message at most once, as TCP does. A follower can then pass on
   // the leader's refusal of a forwarded command as certain, because no other copy exists.
   bool network_may_duplicate = true;
+  // For the simulator. It must outlive the node.
+  RaftObserver* raft_observer = nullptr;
 };
 
 // Returns an empty string if the options are valid. Otherwise returns a message that says what is

@@ -158,7 +158,10 @@ void Node::wake() {
   }
   members_requested_.reset();
 
+  RaftObserver* const observer = parts_.config.raft_observer;
+  if (observer != nullptr) observer->before_raft_step(*parts_.raft, now, parts_.inputs);
   parts_.raft->step(now, parts_.inputs, output_);
+  if (observer != nullptr) observer->after_raft_step(*parts_.raft, output_);
 
   // Do everything that Raft has decided.
   for (const Note& note : output_.notes) parts_.notes.push_back(note);

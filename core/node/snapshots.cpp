@@ -305,12 +305,9 @@ void Snapshots::receive_piece(SnapshotRequest&& request) {
 void Snapshots::reply_to_piece(const SnapshotId& id, Term term, uint64_t next_piece, uint64_t round,
                                Time sent_at) {
   const Raft& raft = *node_.raft;
-  const bool follows = term == raft.term() && !raft.is_leader() && raft.leader() != kNoNode;
-  if (!follows || !raft.is_term_durable()) return;
-  node_.send(
-      endpoint_of(raft.leader()),
-      SnapshotReply{
-          .term = term, .id = id, .next_piece = next_piece, .round = round, .sent_at = sent_at});
+  const std::optional<SnapshotReply> reply = raft.reply_to_piece(
+      {.term = term, .id = id, .next_piece = next_piece, .round = round, .sent_at = sent_at});
+  if (reply) node_.send(endpoint_of(raft.leader()), *reply);
 }
 
 void Snapshots::on_incoming_written() {

@@ -30,7 +30,7 @@ void Raft::start_pre_vote() {
 // Returns how long an election gets once this node's vote has left, if that is more than an
 // election timeout. Slow disks need no more, because voters refuse pre-votes while they write.
 Duration Raft::election_patience() const {
-  return std::max(Patience::kFactor * election_time_,
+  return std::max(Patience::after(election_time_, config_.election_timeout_min),
                   std::min(disk_patience_.needed(), config_.election_timeout_min));
 }
 

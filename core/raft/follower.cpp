@@ -62,7 +62,6 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
     note(NoteKind::entries_already_held, from, verified.value());
   }
   verified_index_ = std::max(verified_index_, verified);
-  maybe_complete_repair();
   // Commit only up to the last entry of the leader's request (thesis, figure 3.1). Any later
   // entries in this node's log have not been compared with the leader's log, and may differ from
   // it.
@@ -399,6 +398,15 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
   out_->snapshot_pieces.push_back(std::move(request));
 }
 
+std::optional<SnapshotReply> Raft::reply_to_piece(SnapshotReply reply) const {
+  const bool follows = reply.term == term() && !is_leader() && leader_ != kNoNode;
+  if (!follows || !is_term_durable()) return std::nullopt;
+  // This node may have forgotten a newer term, and the reply cannot say that it is damaged. So it
+  // must not confirm that the leader still leads.
+  if (is_repairing()) reply.round = 0;
+  return reply;
+}
+
 // Installs a snapshot from the leader, once the snapshot is durable. If the log on disk already
 // contains the snapshot's last entry, the entries after it are kept (thesis §5.2). Otherwise, the
 // snapshot replaces the whole log.
@@ -432,9 +440,8 @@ void Raft::on_snapshot_installed(const SnapshotInstalled& installed) {
     forget_members_after(commit_index_);
     if (!installed.members.list().empty()) members_history_ = {{last.index, installed.members}};
   }
-  commit_index_ = last.index;
+  advance_commit(last.index);
   verified_index_ = std::max(verified_index_, last.index);
-  maybe_complete_repair();
   out_->must_restore_snapshot = true;
   if (role_ != Role::kFollower || leader_ == kNoNode) return;
   AppendRequest empty_append;
@@ -460,6 +467,10 @@ void Raft::advance_commit(LogIndex index) {
   tried_candidates_.clear();
   while (members_history_.size() > 1 && members_history_[1].index <= index) {
     members_history_.erase(members_history_.begin());
+    if (may_campaign()) continue;
+    // This node has lost its vote for good, so pre-votes must no longer make it a candidate.
+    pre_votes_.clear();
+    if (role_ == Role::kPreCandidate) role_ = Role::kFollower;
   }
   note(NoteKind::committed, kNoNode, index.value());
 }

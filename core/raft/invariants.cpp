@@ -68,6 +68,7 @@ void Raft::check_invariants() const {
 
   CHECK(!members_history_.empty());
   CHECK(members_history_.front().index <= commit_index_);
+  CHECK(members_history_.size() == 1 || members_history_[1].index > commit_index_);
   CHECK(members_history_.back().index <= log_.last_index());
   CHECK(verified_index_ <= log_.last_index());
 

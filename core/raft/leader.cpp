@@ -231,6 +231,7 @@ void Raft::append_members(const Members& members) {
   note(members.is_changing() ? NoteKind::members_change_begun : NoteKind::members_changed, kNoNode,
        log_.last_index().value());
   update_followers(/*loss_known_at=*/now_);
+  maybe_commit();  // the new quorum may have more than the old one
 }
 
 // Does the next step of a change of the members, if the previous step is committed.
@@ -295,6 +296,10 @@ LogTime Raft::log_time_now() const {
   return std::max(log_.last_log_time(), leadership_->log_time_base + elapsed);
 }
 
+// A read must see everything that is committed now. A new leader does not know yet what is
+// committed, so the read also waits for the leader's own first entry.
+LogIndex Raft::read_index() const { return std::max(commit_index_, leadership_->term_start_index); }
+
 // Starts a read. The leader may answer it only after making sure that it is still the leader,
 // either by asking a quorum (thesis §6.4) or by holding a lease.
 void Raft::on_read_request(const ReadRequest& request) {
@@ -302,9 +307,7 @@ void Raft::on_read_request(const ReadRequest& request) {
     out_->reads_refused.push_back(request.context);
     return;
   }
-  // The read must see everything that is committed now. A new leader does not know yet what is
-  // committed, so the read also waits for the leader's own first entry.
-  const LogIndex index = std::max(commit_index_, leadership_->term_start_index);
+  const LogIndex index = read_index();
   const bool by_lease = has_lease();
   const uint64_t round = by_lease ? leadership_->read_round : leadership_->begin_read_round();
   leadership_->pending_reads.push_back({request.context, index, round});
@@ -404,7 +407,9 @@ Raft::Progress* Raft::record_reply(NodeId from, Term reply_term, uint64_t round,
 }
 
 void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
-  Progress* progress = record_reply(from, reply.term, reply.round, reply.sent_at);
+  // A damaged follower may have forgotten a newer term, so it confirms no round.
+  const uint64_t round = reply.repair == 0 ? reply.round : 0;
+  Progress* progress = record_reply(from, reply.term, round, reply.sent_at);
   if (progress == nullptr) return;
   if (!is_plausible(reply)) {
     note(NoteKind::impossible_reply, from, reply.prev_log_index.value());
@@ -433,7 +438,6 @@ void Raft::on_append_reply(NodeId from, const AppendReply& reply) {
   // During its repair, this follower did not count towards a quorum. Now it does, so check whether
   // more entries can be committed.
   if (is_repaired) maybe_commit();
-  confirm_reads();
 }
 
 // Returns false if `reply` names an index beyond the end of this leader's log. No honest follower
@@ -597,7 +601,6 @@ void Raft::on_snapshot_reply(NodeId from, const SnapshotReply& reply) {
   Progress* progress = record_reply(from, reply.term, reply.round, reply.sent_at);
   if (progress == nullptr) return;
   progress->fed_at = now_;
-  confirm_reads();
   if (progress->state != Progress::State::kSnapshot || reply.id != progress->snapshot_id) return;
   // Ignore a second answer to the same piece of the snapshot. Otherwise, each of the two answers
   // would make the leader send the next piece, and all remaining pieces would be sent twice.
@@ -680,12 +683,7 @@ void Raft::replicate() {
   for (Progress& progress : leadership_->followers) {
     replicate_to(progress, heartbeat_due || leadership_->read_round_unsent);
   }
-  if (leadership_->read_round_unsent) {
-    leadership_->read_round_unsent = false;
-    // If this node is the only voter, no answers from followers will arrive. So its reads are
-    // confirmed at once.
-    confirm_reads();
-  }
+  leadership_->read_round_unsent = false;
 }
 
 void Raft::replicate_to(Progress& progress, bool heartbeat_due) {
@@ -920,7 +918,8 @@ std::vector<Raft::Follower> Raft::followers() const {
   return result;
 }
 
-// Reports to the caller of step() which waiting reads may now be answered.
+// Reports to the caller of step() which waiting reads may now be answered. Each step of a leader
+// calls this, because not only an answer completes a quorum: a change of the members can, too.
 void Raft::confirm_reads() {
   // Like reads, repairs of damaged follower logs need an up-to-date commit index. So they too wait
   // for a quorum to confirm that we still lead.

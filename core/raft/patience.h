@@ -1,9 +1,11 @@
 // Patience says how long to wait for something that happens again and again, such as a sync or an
 // answer, before it counts as failed: four times as long as it has lately taken at worst. So a
-// steady speed never looks like a failure, however low it is.
+// low but steady speed does not look like a failure. The limit is half a minute, like that of Linux
+// for a disk command: without one, a few long hangs would make a node wait for ever.
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "core/types.h"
@@ -13,6 +15,11 @@ namespace tally {
 class Patience {
  public:
   static constexpr int kFactor = 4;
+
+  // Returns how long to wait for something that has taken `took`, and gets `least` in any case.
+  static Duration after(Duration took, Duration least) {
+    return std::min(kFactor * took, std::max<Duration>(std::chrono::seconds(30), kFactor * least));
+  }
 
   // The limit never falls below `least`. `expected` is a first guess of how long one wait takes.
   explicit Patience(Duration least = {}, Duration expected = {})
@@ -32,7 +39,7 @@ class Patience {
   }
 
   // How long the measurements alone ask to wait.
-  Duration needed() const { return kFactor * slowest_; }
+  Duration needed() const { return after(slowest_, least_); }
   Duration limit() const { return std::max(least_, needed()); }
   // How long the last wait took.
   Duration newest() const { return newest_; }

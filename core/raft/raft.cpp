@@ -174,10 +174,12 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   }
   if (is_leader()) advance_members_change();
   if (is_leader()) {
+    confirm_reads();
     maybe_hand_over();
     advance_transfer();
     replicate();
   }
+  maybe_complete_repair();
   finish_step();
   out_ = nullptr;
 }
@@ -225,7 +227,6 @@ void Raft::on_synced(uint64_t persist_number) {
     election_time_max_ = std::max(config_.election_timeout_min, election_patience());
     wait_for_winner();
   }
-  maybe_complete_repair();
   maybe_acknowledge_synced();
   if (role_ == Role::kCandidate) maybe_become_leader();
   if (is_leader()) maybe_commit();
@@ -267,7 +268,6 @@ Time Raft::disk_deadline() const {
   return std::min(hangs_at, leadership_->outrun_at + kOutrunTimeouts * disk_patience_.limit());
 }
 
-// Returns how long a leader waits for an answer that needs the follower's disk.
 Duration Raft::round_timeout() const {
   return std::max(leadership_->answers.limit(), disk_patience_.limit());
 }
@@ -285,6 +285,7 @@ void Raft::handle_timeouts() {
     } else if (is_writing_vote()) {
       // The election has not failed: this node's vote has not even left.
       reset_election_deadline();
+      test_leader();
     } else {
       start_pre_vote();
     }

@@ -362,6 +362,7 @@ class Raft {
   // requests do not reach the next leader.
   uint64_t priority() const { return now_ < stands_back_until_ || doubts_leader() ? 0 : priority_; }
 
+  const RaftConfig& config() const { return config_; }
   NodeId id() const { return config_.id; }
   Role role() const { return role_; }
   // True for a pre-candidate, for a candidate whose election has outlasted its timeout, and for a
@@ -458,6 +459,9 @@ class Raft {
   // same for `from`, if its term, `follower_term`, is the leader's term. That is enough only if
   // these two nodes are a quorum, as in a group of three voters.
   LogIndex read_index_for(NodeId from, Term follower_term) const;
+  // Returns what the caller may tell the leader about a piece of its snapshot, if anything.
+  // `reply` repeats the term and the stamps of the piece.
+  std::optional<SnapshotReply> reply_to_piece(SnapshotReply reply) const;
   // Returns the highest log index that a quorum holds. This leader counts itself as holding an
   // entry as soon as it has appended it. It counts a follower only once the follower has synced the
   // entry to disk.
@@ -494,6 +498,22 @@ class Raft {
   LogIndex durable_index() const { return durable_index_; }
   // Returns how long the disk took for the last step of a write, which is usually one sync.
   Duration disk_time() const { return disk_patience_.newest(); }
+
+  // What this node believes. The fields below explain these, and sim/tally/lemmas says what must
+  // then be true.
+  const HardState& durable_hard_state() const { return durable_hard_state_; }
+  LogIndex verified_index() const { return verified_index_; }
+  uint64_t repair_id() const { return repair_id_; }
+  Time election_deadline() const { return election_deadline_; }
+  const std::vector<NodeId>& votes() const { return votes_; }
+  const std::vector<NodeId>& pre_votes() const { return pre_votes_; }
+  const std::optional<Leadership>& leadership() const { return leadership_; }
+  // How long this leader waits for an answer that needs a disk. REQUIRES: is_leader()
+  Duration round_timeout() const;
+  // These two say how a read would be answered now: at which index, and whether at once.
+  // REQUIRES: is_leader()
+  LogIndex read_index() const;
+  bool has_lease() const;
 
  private:
   using Progress = Leadership::Progress;
@@ -534,7 +554,6 @@ class Raft {
   void on_synced(uint64_t persist_number);
   void on_disk_progress();
   Time disk_deadline() const;
-  Duration round_timeout() const;
   void on_snapshot_saved(const SnapshotSaved& saved);
   void on_storage_full(bool full);
   void handle_timeouts();
@@ -656,7 +675,6 @@ class Raft {
   void choose_deferred_followers();
   void confirm_reads();
   void fail_reads();
-  bool has_lease() const;
   Duration longest_lease() const;
   void check_quorum_contact();
   uint64_t round_confirmed() const;
@@ -794,6 +812,14 @@ class Raft {
   // and how long it is. They keep their values when this node steps down.
   Time next_handover_at_;
   Duration handover_backoff_{};
+};
+
+// Sees each step of a Raft, before its caller acts on the output.
+class RaftObserver {
+ public:
+  virtual ~RaftObserver() = default;
+  virtual void before_raft_step(const Raft& raft, Time now, std::span<const Input> inputs) = 0;
+  virtual void after_raft_step(const Raft& raft, const Output& output) = 0;
 };
 
 }  // namespace tally

@@ -21,12 +21,21 @@ TEST(Patience, GrowsStepByStepAndShrinksWhenWaitsAreShortAgain) {
   EXPECT_EQ(patience.limit(), 1s);
   patience.record(now += 1h, 1h);
   EXPECT_EQ(patience.limit(), 4s);
-  for (int i = 0; i < 100; ++i) patience.record(now += 10s, 10s);
-  EXPECT_EQ(patience.limit(), 40s);
+  for (int i = 0; i < 100; ++i) patience.record(now += 5s, 5s);
+  EXPECT_EQ(patience.limit(), 20s);
   for (int i = 0; i < 1000; ++i) patience.record(now += 1ms, 1ms);
-  EXPECT_EQ(patience.limit(), 40s);
+  EXPECT_EQ(patience.limit(), 20s);
   for (int i = 0; i < 170; ++i) patience.record(now += 1s, 1ms);
   EXPECT_EQ(patience.limit(), 1s);
+}
+
+TEST(Patience, HasALimit) {
+  for (const auto& [least, most] : {std::pair(1s, 30s), {10s, 40s}}) {
+    Patience patience(least);
+    Time now;
+    for (int i = 0; i < 100; ++i) patience.record(now += 1h, 1h);
+    EXPECT_EQ(patience.limit(), most);
+  }
 }
 
 class CommitWindowTest : public testing::Test {
