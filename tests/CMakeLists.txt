@@ -56,6 +56,7 @@ endfunction()
 
 set(simulator tally_storage tally_checker tally_world tally_sim)
 tally_tests(core UNIT SOURCES tests/core LIBRARIES tally_core)
+target_sources(core_tests PRIVATE ../sim/tally/adversary/raft_words.cpp)
 tally_tests(storage UNIT SOURCES tests/storage HOT tally_storage tally_world
   LIBRARIES tally_storage tally_world)
 tally_tests(checker UNIT SOURCES tests/checker HOT tally_checker tally_histories

@@ -149,7 +149,7 @@ class Judging(unittest.TestCase):
         return report["caught"], report["seeds"], report["cpu_ns"] / 1e9, sweep.call_count
 
     def test_skipped_seeds_cost_their_time(self):
-        self.assertEqual(self.judge(15), (True, 23, 3.0, 1))
+        self.assertEqual(self.judge(15), (True, 30, 3.0, 1))
 
     def test_a_late_failure_is_no_catch(self):
         self.assertEqual(self.judge(2.5), (False, 30, 3.0, 1))

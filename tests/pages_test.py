@@ -51,7 +51,7 @@ README_WORDS_MAX = 900
 MANUAL_WORDS_MAX = 55_000
 COMMIT = re.compile(r"(?<=commit )(?:[0-9a-f]{7,}|unknown)(?:-dirty)?")
 PROGRESS = re.compile(r"^tallysim: \[\d+:\d+\].*\n", re.M)
-REAL_TIMES = re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|in [\d.]+ s:|[\d,]+ kB")
+REAL_TIMES = re.compile(r"[\d,]+ ms real|[\d.,]+ s of CPU|in [\d.]+ s:|[\d,]+ kB|\d+ % of the CPU")
 LANES = r"^(n\d +[-x=~*p]+| +0 s .*| +(\^ )?violation at .*)\n"
 NUMBERS = re.compile(LANES + r"|^(faults that|gaps:|note:|remark:).*\n|"
                      r"digest \w+|\b[0-9a-f]{8,}\b|[\d., ]", re.M)

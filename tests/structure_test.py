@@ -51,7 +51,7 @@ WITHOUT_CIRCLES = ("core", "storage", "net", "sim", "lib")
 SIM_LAYERS = """
     page checker checker/orders checker/counters checker/html checker/objects checker/transactions
     checker/formats plan world/steps world/disk world workload workload/calls
-    raft foreign tally tally/server replay explain shrink report
+    raft foreign tally/lemmas tally/adversary tally tally/server replay explain shrink report
     process/elf process/image process/tracer process/base process/files process/sockets
     process/kernel process/calls process process/debugger
     programs/findings programs/models programs/config programs/search programs/story

@@ -30,6 +30,7 @@
 #include "sim/cli/sweep/merge.h"
 #include "sim/cli/sweep/sweep.h"
 #include "sim/cli/sweep/sweep_page.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
 #include "sim/process/allowance.h"
 
@@ -122,6 +123,8 @@ int sweep_command(const SubjectChoice& choice, const SweepFlags& flags, SweepOpt
   sim::RunSpec spec;
   error = spec_of(loaded, options.first_seed, options.assignments, spec);
   if (!error.empty()) return usage_error(error);
+  // If the first seed has the Raft level, all have it.
+  if (sim::is_raft_level(spec.params)) options.subject = spec.subject;
   return sweep(options);
 }
 

@@ -29,16 +29,6 @@ int64_t violation_ns(const RunResult& result, const Story& story);
 // REQUIRES: `result` contains a violation.
 VirtualTime violation_time(const RunResult& result);
 
-// A short version of a run's trace, with only the lines that a person needs to understand what
-// happened.
-struct Outline {
-  // The trace lines to show to the user, oldest first. Where lines were left out, there may be a
-  // placeholder such as "... 12 lines in between". In a placeholder, `who` is nobody.
-  std::vector<TraceLine> lines;
-  // Says which lines these are, in whole lines. Empty if there was no violation.
-  std::string heading = {};
-};
-
 // Selects the trace lines that tell people what happened in a run.
 //
 // If the run ended with a violation, this function returns the lines that led to it. If there are

@@ -100,6 +100,11 @@ std::string story_lines_text(const RunResult& result, const Story& story,
       all += fmt::format("{:{}}{} (--all shows them)\n", "", width + 16, text);
       continue;
     }
+    if (line.kind == TraceLine::kDetail || line.kind == TraceLine::kSent) {
+      const std::string indent(width + 18, ' ');
+      all += wraps ? wrapped(indent, text) : indent + text + "\n";
+      continue;
+    }
     std::string who = name_of(line.who, names);
     if (line.fault_id) {
       // The label of a fault stands in for the column's "fault".

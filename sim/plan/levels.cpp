@@ -12,7 +12,7 @@
 namespace tally::sim {
 
 std::string_view level_name(const Params& params) {
-  return is_server_level(params) ? "server" : "node";
+  return is_raft_level(params) ? "raft" : is_server_level(params) ? "server" : "node";
 }
 
 std::string set_level(Params& params, std::string_view name) {
@@ -20,7 +20,7 @@ std::string set_level(Params& params, std::string_view name) {
   for (char& c : upper) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
   Params::Level level = Params::NODE;
   if (!Params::Level_Parse(upper, &level)) {
-    return fmt::format("level must be 'node', 'server' or 'any', not {}", excerpt(name));
+    return fmt::format("level must be 'raft', 'node', 'server' or 'any', not {}", excerpt(name));
   }
   params.set_level(level);
   return {};

@@ -18,6 +18,8 @@ enum class Oracle : uint8_t {
   kLeaderAppendOnly,
   kMonotone,
   kDurability,
+  kBeliefs,
+  kDuties,
   kService,
   kAnswers,
   kStateMachineSafety,

@@ -6,6 +6,7 @@
 #include "core/draw.h"
 #include "sim/plan/draw_plan.h"
 #include "sim/plan/fault_kinds.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/streams.h"
 
 namespace tally::sim {
@@ -74,8 +75,8 @@ std::vector<int64_t> draw_healed(uint64_t seed, const Params& params) {
   std::sort(drawn.begin(), drawn.end());
   // After the faults, the simulator brings back either all nodes or only a majority, chosen at
   // random. If the run can change the members, bring back all, because we do not know yet which
-  // nodes will form a majority.
-  const bool all = bits(kAllHealedKey) % 2 == 0 || params.spares() > 0;
+  // nodes will form a majority. The Raft level finds that out when it heals them.
+  const bool all = bits(kAllHealedKey) % 2 == 0 || (params.spares() > 0 && !is_raft_level(params));
   const size_t count = all ? drawn.size() : drawn.size() / 2 + 1;
   std::vector<int64_t> healed;
   for (size_t i = 0; i < count; ++i) healed.push_back(drawn[i].second);

@@ -71,6 +71,11 @@ class Planner {
   virtual std::vector<Fault> draw_faults(const Subject& subject, const Scenario& asked,
                                          uint64_t seed, const Params& params) const = 0;
 
+  // Returns random moves of the adversary.
+  virtual std::vector<Move> draw_moves(uint64_t /*seed*/, const Params& /*params*/) const {
+    return {};
+  }
+
   // Names the strategies that draw() and draw_faults() follow.
   virtual std::vector<std::string> strategies(const Subject& /*subject*/, const Scenario& /*asked*/,
                                               uint64_t /*seed*/) const {
@@ -84,6 +89,9 @@ class Planner {
   virtual std::string error_in(const Subject& subject, const Params& params) const = 0;
   virtual PlanError error_in(const Subject& subject, const Fault& fault,
                              const Params& params) const = 0;
+  virtual PlanError move_error(const Move& /*move*/, const Params& /*params*/) const {
+    return {"needs Tally's own nodes at the level 'raft'", {}};
+  }
 };
 
 }  // namespace tally::sim

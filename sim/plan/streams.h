@@ -77,6 +77,8 @@ enum class Stream : uint64_t {
   kPowerLoss = 52,
   // Which faults wait for a step, and which step each chooses.
   kStep = 60,
+  // The moves of the adversary at the Raft level.
+  kMove = 70,
 };
 
 // The random decisions that the simulated network makes about each message, such as its delay and

@@ -73,6 +73,8 @@ struct Subject {
   std::shared_ptr<const Planner> planner = {};
   ProgramForks forks = {};      // only for a cluster file
   uint64_t seeds_per_boot = 1;  // so many consecutive seeds can share their beginning
+  // Takes the place of this subject in a run of the Raft level. Null if there is no such level.
+  std::shared_ptr<const Subject> raft_level = {};
 
   // ---- What it has. Nothing else is drawn, shown, or accepted from --set.
 

@@ -45,7 +45,7 @@ void ProcessCluster::after_step(Host& host) {
   for (const Note& note : node.last_notes()) {
     count_note(node, note.kind);
     if (Chronicle* chronicle = run_.narrator.chronicle())
-      chronicle->record_note(programs_.now(), node, note);
+      chronicle->record_note(programs_.now(), node.number(), note);
     // Faults that have spared a node while it was prepared act on it now.
     if (note.kind == NoteKind::recovered && node.program().launch().prepare) {
       run_.faults.set_disk_faults(node);

@@ -40,7 +40,7 @@ void RaftChronicler::after_step(VirtualTime at, const RaftHost& host) {
           fmt::format("hands leadership over to n{}, which has a higher priority",
                       note.peer.value()));
     } else if (!is_of_members) {
-      chronicle_.record_note(at, host, note);
+      chronicle_.record_note(at, host.number(), note);
     } else if (host.has_node() && host.status().is_leader()) {
       chronicle_.record_line(at, Who::node(host.id().value()),
                              "proposes members: " + members_text(host.members()));

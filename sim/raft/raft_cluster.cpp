@@ -147,7 +147,7 @@ void RaftCluster::after_step(Host& stepped) {
   if (std::exchange(io_error_counts_[host.number()], error_count) != error_count) {
     count_note(host, NoteKind::disk_error);
     if (Chronicle* chronicle = run_.narrator.chronicle())
-      chronicle->record_note(now(), host, {.kind = NoteKind::disk_error, .peer = kNoNode});
+      chronicle->record_note(now(), host.number(), {.kind = NoteKind::disk_error, .peer = kNoNode});
     if (run_.narrator.is_enabled()) {
       run_.narrator.write_line({.at = now(),
                                 .who = Who::node(host.id().value()),

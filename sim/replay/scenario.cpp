@@ -288,6 +288,7 @@ std::string ignored_assignment_error(const Subject& subject, const Params& assig
   const std::vector<std::string> paths = ignored_parameters(subject, assigned, params);
   if (paths.empty()) return {};
   const std::string& path = paths.front();
+  if (is_raft_level(params)) return path + " has no meaning at the level 'raft'";
   if (subject.parameters.contains(path)) return path + " needs the level 'server'";
   const auto is_weight = [&](FaultKind kind) { return path == "faults." + fault_name(kind); };
   const auto kind = std::ranges::find_if(random_kinds(), is_weight);
@@ -309,6 +310,13 @@ std::vector<int64_t> default_healed(const Scenario& scenario, uint64_t seed, con
     return draw_healed(seed, params);
   }
   return all_nodes(params);
+}
+
+bool asks_for_raft_level(const Scenario& scenario, const Params& assigned, uint64_t seed) {
+  const Params& asked = assigned.has_level() ? assigned : scenario.params();
+  if (!asked.has_level()) return !scenario.move().empty();
+  return is_raft_level(asked) ||
+         (asked.level() == Params::ANY && scenario.swarm() && seed >= kFirstRaftSeed);
 }
 
 // Draws what `scenario` leaves open, lets `assigned` override both, and validates the result.
@@ -336,9 +344,16 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
   }
   spec.params = planner.draw(subject, scenario, seed);
   planner.override_with(subject, scenario, seed, spec.params);
+  if (is_raft_level(spec.params) && (!scenario.noise().empty() || !scenario.operation().empty())) {
+    return error_in(scenario.noise().empty() ? "operation" : "noise", 0,
+                    "the level 'raft' has neither operations nor noise; use moves");
+  }
   Params ranged = spec.params;
   if (!subject.source.empty()) ranged.set_nodes(9);  // its file decides, and may have more
   std::string error = params_error(ranged);
+  if (error.empty() && is_raft_level(scenario.params()) && !is_raft_level(spec.params)) {
+    error = "level is 'raft', which only Tally's own nodes have";
+  }
   if (error.empty()) error = planner.error_in(subject, spec.params);
   if (error.empty()) error = ignored_assignment_error(subject, assigned, spec.params);
   if (!error.empty()) {
@@ -387,6 +402,13 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
   });
   if (error.empty()) error = signs_error(spec.operations, index);
   if (!error.empty()) return error_in("operation", index, error);
+  spec.moves = scenario.swarm() ? planner.draw_moves(seed, spec.params) : std::vector<Move>();
+  for (index = 0; index < scenario.move_size(); ++index) {
+    plan_error = planner.move_error(spec.moves.emplace_back(scenario.move(index)), spec.params);
+    if (plan_error.empty()) continue;
+    part = {"move", index, plan_error.field};
+    return fmt::format("move {} {}", index + 1, plan_error.text);
+  }
   error = first_error(scenario.expect(), "", index,
                       [&](const Expect& expect) { return expect_error(expect, nodes); });
   if (!error.empty()) return error_in("expect", index, error);
@@ -402,6 +424,9 @@ std::string make_run_spec(const Subject& subject, const Scenario& scenario, uint
   Params assigned;
   for (const std::string& assignment : assignments) {
     if (std::string error = set_param(assigned, assignment); !error.empty()) return error;
+  }
+  if (subject.raft_level && asks_for_raft_level(scenario, assigned, seed)) {
+    return make_run_spec(*subject.raft_level, scenario, seed, assignments, spec, culprit);
   }
   if (scenario.varied() && !is_all_variations(scenario)) {
     // The random changes start from the values in the file, so these must be valid even if an
@@ -507,6 +532,7 @@ Scenario explicit_scenario(const RunSpec& spec) {
   }
   for (const NoiseEvent& noise : spec.noise) *scenario.add_noise() = noise;
   for (const ClientOperation& operation : spec.operations) *scenario.add_operation() = operation;
+  for (const Move& move : spec.moves) *scenario.add_move() = move;
   return scenario;
 }
 

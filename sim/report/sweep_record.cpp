@@ -160,6 +160,8 @@ std::string add_summary(const dom::element& line, std::string_view file, SweepRe
       {"seeds", &record.seed_count},
       {"events", &record.event_count},
       {"cpu_ns", &record.cpu_ns},
+      {"raft_runs", &record.raft_run_count},
+      {"raft_cpu_ns", &record.raft_cpu_ns},
       {"answers", &record.answer_count},
       {"answers_judged", &record.judged_answer_count}};
   for (const auto& [field, sum] : sums) *sum += number_in(line, field);

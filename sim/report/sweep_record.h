@@ -84,6 +84,10 @@ struct SweepRecord {
   uint64_t event_count = 0;
   uint64_t cpu_ns = 0;
   uint64_t wall_ns = 0;  // of the slowest part
+  // The runs of the Raft level that a default sweep has added to its seeds, and their share of
+  // cpu_ns.
+  uint64_t raft_run_count = 0;
+  uint64_t raft_cpu_ns = 0;
   uint64_t answer_count = 0;
   uint64_t judged_answer_count = 0;
   // The longest time without service of any run, and the first seed that has had it.

@@ -11,6 +11,7 @@
 #include "sim/plan/progress.h"
 #include "sim/shrink/shrink_cuts.h"
 #include "sim/shrink/shrink_list.h"
+#include "sim/shrink/shrink_moves.h"
 #include "sim/shrink/shrink_numbers.h"
 #include "sim/shrink/shrink_restage.h"
 #include "sim/shrink/shrink_times.h"
@@ -928,6 +929,7 @@ ShrinkResult shrink(const RunSpec& spec, const std::string& expected, const Shri
   Shrinker shrinker(spec, hooks);
   UsualSteps usual(shrinker);
   return shrinker.run(expected, [&] {
+    if (is_raft_level(spec.params)) return shrink_moves(shrinker);
     spec.subject.shrink_steps != nullptr ? spec.subject.shrink_steps(shrinker) : usual.run();
   });
 }

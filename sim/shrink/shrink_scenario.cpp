@@ -9,6 +9,7 @@
 
 #include "core/text.h"
 #include "sim/explain/plain_words.h"
+#include "sim/plan/levels.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/shrink/shrink.h"
@@ -126,6 +127,9 @@ std::string timeline_text(const RunSpec& spec, const std::string& message) {
 }
 
 std::string_view minimality_comment(const RunSpec& spec) {
+  if (is_raft_level(spec.params)) {
+    return "# Minimal: no move can be removed without losing the failure.\n";
+  }
   if (has_random_operations(spec)) {
     return "# Minimal: no fault or network error can be removed without losing the failure.\n";
   }
@@ -190,6 +194,7 @@ std::string shrunken_scenario_text(const ShrinkResult& result, const std::string
   std::string story = violation.clause + " (" + oracle +
                       "): " + counted(static_cast<uint64_t>(spec.params.nodes()), "node");
   if (!faults.empty()) story += ", " + faults;
+  if (!spec.moves.empty()) story += ", " + counted(spec.moves.size(), "move");
   if (!spec.noise.empty()) story += ", " + counted(spec.noise.size(), "network error");
   if (!spec.operations.empty()) story += ", " + counted(spec.operations.size(), "operation");
   if (has_random_operations(spec)) story += ", random operations";

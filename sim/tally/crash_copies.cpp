@@ -51,8 +51,8 @@ Recovered CrashCopies::recover_copy(const SimDisk& disk, const WalConfig& config
 }
 
 // Returns what is wrong with `found` as the content of the disk of `observed`, or "".
-FailureText TallyOracles::crash_copy_error(const ObservedNode& observed,
-                                           const Recovered& found) const {
+FailureText TallyOracles::crash_copy_error(uint32_t host, const Recovered& found) const {
+  const ObservedNode& observed = nodes_[host];
   const bool is_damaged = found.outcome == Recovered::Outcome::kDamaged;
   if (found.outcome == Recovered::Outcome::kRefused || (is_damaged && !observed.repairing)) {
     return "it would be unusable: " + found.message;
@@ -74,7 +74,7 @@ FailureText TallyOracles::crash_copy_error(const ObservedNode& observed,
   }
   if (is_damaged) return {};
   const std::vector<Term>& terms = observed.on_disk.terms;
-  const uint64_t held = std::min<uint64_t>(terms.size(), unreplaced_count(observed));
+  const uint64_t held = std::min<uint64_t>(terms.size(), unreplaced_count(stores_[host]));
   const uint64_t base = found.base.index.value();
   for (uint64_t i = base; i < committed_entries_.size(); ++i) {
     const Term term = committed_entries_[i].term;
@@ -93,7 +93,7 @@ FailureText TallyOracles::crash_copy_error(const ObservedNode& observed,
 }
 
 void TallyOracles::check_crash_copy(const TallyHost& host, const Recovered& found) {
-  const FailureText error = crash_copy_error(nodes_[host.number()], found);
+  const FailureText error = crash_copy_error(host.number(), found);
   if (error.empty()) return;
   violate(Oracle::kDurability, "a crash after a disk call would do harm",
           mentioning("if the disk of {} lost its power now, ", host.id()) + error);

@@ -6,7 +6,7 @@
 // The same holds for the leader's answer to such a question, in whose quorum the asking node
 // counts.
 //
-// The oracle looks only at messages. Reads under a lease are left to TallyOracles::check_lease().
+// The oracle looks only at messages. Reads under a lease are left to sim/tally/lemmas.
 #pragma once
 
 #include <cstdint>

@@ -169,7 +169,9 @@ void TallyHost::create_node() {
   before_log_is_read();
   io_error_count_at_start_ = disk_.io_error_count();
   wal_.emplace(disk_, wal_config_of(env_.params, known_batch_));
-  node_ = &own_node_.emplace(node_config(), *this, static_cast<tally::Network&>(*this), *wal_,
+  NodeConfig config = node_config();
+  config.raft_observer = this;
+  node_ = &own_node_.emplace(config, *this, static_cast<tally::Network&>(*this), *wal_,
                              env_.workload.make_machine());
   own_node_->start();
   if (node_->running()) newest_batch_ = std::max(newest_batch_, wal_->durable_batch());
@@ -185,6 +187,18 @@ void TallyHost::check_start() {
   if (node_->raft().votes_lost()) log_watch_.on_vote_lost(known_batch_);
   crash_copies_.on_notes(node_->last_notes());
   oracles_.on_start(*this);
+  is_start_checked_ = true;
+}
+
+// A step that begins after the power has failed has never happened.
+void TallyHost::before_raft_step(const Raft& raft, Time now, std::span<const Input> inputs) {
+  if (is_start_checked_ && !is_crashing()) oracles_.before_raft_step(raft, now, inputs);
+}
+
+void TallyHost::after_raft_step(const Raft& raft, const Output& output) {
+  if (!is_start_checked_ || is_crashing()) return;
+  oracles_.record_replacements(raft, output.persist_number, output.persist);
+  oracles_.after_raft_step(raft, output);
 }
 
 void TallyHost::destroy_node() {

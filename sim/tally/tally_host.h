@@ -26,7 +26,7 @@ WalConfig wal_config_of(const Params& params, uint64_t known_batch = 0);
 // REQUIRES: the node has started.
 NodeStatus status_of(const Node& node);
 
-class TallyHost : public RaftHost, private tally::Network {
+class TallyHost : public RaftHost, protected RaftObserver, private tally::Network {
  public:
   // Creates a simulated computer that runs one Tally node. Pass `local_reads` to also run a
   // read-only client on this computer; it may be null.
@@ -79,7 +79,10 @@ class TallyHost : public RaftHost, private tally::Network {
 
  protected:
   // A subclass that runs the node in another way tells this class about it with these functions.
-  void before_log_is_read() { log_watch_.before_start(); }
+  void before_log_is_read() {
+    log_watch_.before_start();
+    is_start_checked_ = false;
+  }
   void set_identity(uint64_t directory_id, uint64_t known_batch);
   void watch_node(const Node* node) { node_ = node; }
   bool has_watched_node() const { return node_ != nullptr; }
@@ -107,6 +110,8 @@ class TallyHost : public RaftHost, private tally::Network {
   void run_node() override;
   void send(Envelope&& envelope) override;
   void after_disk_change(std::string_view file) override;
+  void before_raft_step(const Raft& raft, Time now, std::span<const Input> inputs) override;
+  void after_raft_step(const Raft& raft, const Output& output) override;
 
   void choose_directory_id();
   NodeConfig node_config() const;
@@ -116,7 +121,8 @@ class TallyHost : public RaftHost, private tally::Network {
   // The node and its write-ahead log. Both are nullopt while the host is down.
   std::optional<Wal> wal_;
   std::optional<Node> own_node_;
-  const Node* node_ = nullptr;  // `own_node_`, or the node of a subclass
+  const Node* node_ = nullptr;     // `own_node_`, or the node of a subclass
+  bool is_start_checked_ = false;  // the oracles see the steps of a node only from then on
   LogWatch log_watch_;
   CrashCopies crash_copies_;
   // What SimDisk::io_error_count() returned when the node started.

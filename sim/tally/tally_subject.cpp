@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "sim/plan/levels.h"
+#include "sim/tally/adversary/raft_level.h"
 #include "sim/tally/plan/tally_planner.h"
 #include "sim/tally/tally_cluster.h"
 
@@ -22,6 +23,7 @@ Subject tally_subject(Requests requests) {
     if (is_server_level(run.hosts.params)) return make_servers(run);
     return std::make_unique<TallyCluster>(run);
   };
+  subject.raft_level = std::make_shared<Subject>(raft_level_subject());
   plan_for_tally(subject, server_cluster_factory != nullptr);
   return subject;
 }

@@ -44,8 +44,12 @@ void Chronicle::record_standing(VirtualTime at, const Host& host, const SimNetwo
   if (host.state() == Host::State::kPaused) standing = Standing::kPaused;
   if (host.state() == Host::State::kDown) standing = Standing::kDown;
   if (host.state() == Host::State::kFrozen) standing = Standing::kFrozen;
+  record_standing(at, host.number(), standing, term);
+}
+
+void Chronicle::record_standing(VirtualTime at, uint32_t host, Standing standing, Term term) {
   if (standing != Standing::kLeader && standing != Standing::kCutOffLeader) term = {};
-  std::vector<Span>& spans = lanes[host.number()].spans;
+  std::vector<Span>& spans = lanes[host].spans;
   CHECK(at >= spans.back().from, "a lane goes back in time");
   if (spans.back().standing == standing && spans.back().term == term) return;
   // A node that starts at once was never down. But a later restart counts, however quick it is.
@@ -60,8 +64,8 @@ std::vector<std::string> Chronicle::node_names() const {
   return names;
 }
 
-void Chronicle::record_note(VirtualTime at, const Host& host, const Note& note) {
-  if (!accompanies_requests(note.kind)) reports.push_back({moment(at), host.number(), note});
+void Chronicle::record_note(VirtualTime at, uint32_t host, const Note& note) {
+  if (!accompanies_requests(note.kind)) reports.push_back({moment(at), host, note});
 }
 
 void Chronicle::record_line(VirtualTime at, Who who, std::string words, Line::Kind kind) {

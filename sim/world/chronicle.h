@@ -100,9 +100,11 @@ struct Chronicle {
   // without a node. This function adds what the world knows about the host and its links.
   void record_standing(VirtualTime at, const Host& host, const SimNetwork& network, Standing role,
                        Term term = {});
+  // For a node without a Host.
+  void record_standing(VirtualTime at, uint32_t host, Standing standing, Term term);
   std::vector<std::string> node_names() const;
   // Ignores the notes that accompany every request.
-  void record_note(VirtualTime at, const Host& host, const Note& note);
+  void record_note(VirtualTime at, uint32_t host, const Note& note);
   void record_line(VirtualTime at, Who who, std::string words, Line::Kind kind = Line::kPlain);
 
   std::vector<Lane> lanes;  // by host

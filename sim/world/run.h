@@ -50,6 +50,7 @@ struct RunSpec {
   std::vector<NoiseEvent> noise;
   // The operations that the clients perform. If this is empty, they are chosen at random.
   std::vector<ClientOperation> operations;
+  std::vector<Move> moves;  // of the adversary, at the Raft level
   // Switches the run to another seed at the time `from`, to see how else it could have continued.
   struct Redraw {
     VirtualTime from;
@@ -229,6 +230,9 @@ struct RunResult {
   // not use a copy of a boot.
   uint64_t cpu_ns = 0;
   std::string sharing_problem;
+  // The runs of the Raft level that a sweep has added to this seed, and their processor time.
+  uint64_t raft_run_count = 0;
+  uint64_t raft_cpu_ns = 0;
 
   bool is_ok() const { return verdict == Verdict::kOk; }
   bool is_unsupported() const { return verdict == Verdict::kUnsupported; }

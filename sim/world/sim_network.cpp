@@ -35,7 +35,7 @@ NetworkAspect aspect_of(NoiseEvent::Effect effect) {
 
 }  // namespace
 
-MessageType type_of(const Packet& packet) {
+MessageType type_of(const Message& message) {
   struct Visitor {
     MessageType operator()(const VoteRequest& request) const {
       return request.pre_vote ? PRE_VOTE_REQUEST : VOTE_REQUEST;
@@ -53,7 +53,11 @@ MessageType type_of(const Packet& packet) {
     MessageType operator()(const SnapshotReply&) const { return SNAPSHOT_REPLY; }
     MessageType operator()(const TimeoutNow&) const { return TIMEOUT_NOW; }
   };
-  return packet.foreign != nullptr ? packet.foreign->type : std::visit(Visitor(), packet.message);
+  return std::visit(Visitor(), message);
+}
+
+MessageType type_of(const Packet& packet) {
+  return packet.foreign != nullptr ? packet.foreign->type : type_of(packet.message);
 }
 
 SimNetwork::SimNetwork(uint64_t seed, const Params::Network& params, int64_t steady_ms,

@@ -60,6 +60,7 @@ struct Packet : Envelope {
   std::shared_ptr<const ForeignMessage> foreign = nullptr;
 };
 
+MessageType type_of(const Message& message);
 MessageType type_of(const Packet& packet);
 
 // What has happened to a message on its way to the receiver.

@@ -84,14 +84,18 @@ void Story::mark_messages_handled(uint32_t host) {
 }
 
 void Story::record_host_state(const Host& host, NodeState node) {
-  node.event = events_.size();
-  node.at = now();
   node.host = host.number();
   node.host_state = host.state();
   node.unsynced_bytes = host.disk().unsynced_bytes();
   record_detail(host.number(), Topic::kUnsyncedFiles, host.disk().unsynced_files_text());
   if (!host.has_node()) unhandled_[host.number()].clear();
-  std::optional<size_t>& latest = latest_state_[host.number()];
+  record_state(node);
+}
+
+void Story::record_state(NodeState node) {
+  node.event = events_.size();
+  node.at = now();
+  std::optional<size_t>& latest = latest_state_[node.host];
   if (latest) {
     NodeState same = node;
     same.event = node_states_[*latest].event;

@@ -138,8 +138,10 @@ class Story {
   // Records that the node on `host` has just handled all messages that were waiting for it. Call
   // this each time the node has processed its inputs.
   void mark_messages_handled(uint32_t host);
-  // The next three functions record what has changed on a host. `node` has what its node shows.
+  // The next four functions record what has changed on a host. `node` has what its node shows.
   void record_host_state(const Host& host, NodeState node);
+  // For a node without a Host. The caller sets `host` and `host_state`.
+  void record_state(NodeState node);
   void record_detail(uint32_t host, Topic topic, std::string text);
   void record_log_entries(uint32_t host, const NodeStatus& status,
                           const std::function<Term(LogIndex)>& term_at,

@@ -61,6 +61,8 @@ struct TraceLine {
     kDrawnDelay,     // one of the delays that a fault draws; most are harmless
     kDecidingRun,    // a test has been mere load so far, and begins again
     kBulkLoad,       // its end
+    kDetail,         // continues the line before it
+    kSent,           // the same, about a message that a later line may deliver
     kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
   };
@@ -111,6 +113,16 @@ struct TraceLine {
   std::string text() const;
   // Such as "fault 3:". REQUIRES: there is a `fault_id`.
   std::string fault_label() const;
+};
+
+// A short version of a run's trace, with only the lines that a person needs to understand what
+// happened.
+struct Outline {
+  // The trace lines to show to the user, oldest first. Where lines were left out, there may be a
+  // placeholder such as "... 12 lines in between". In a placeholder, `who` is nobody.
+  std::vector<TraceLine> lines;
+  // Says which lines these are, in whole lines. Empty if there was no violation.
+  std::string heading = {};
 };
 
 // Formats a line in three columns: the time, whom it is about, and its text.

@@ -1,5 +1,5 @@
-// RaftCluster is a small group of Raft nodes for tests. The transcript tests, the tests of the Raft
-// thesis and the property tests use it.
+// RaftCluster is a small group of Raft nodes for tests. The transcript tests and the tests of the
+// Raft thesis use it.
 //
 // The test controls everything outside the nodes: which message arrives and when, which disk write
 // completes, how far each clock advances, which node crashes, and what remains on its disk. There
@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "core/raft/raft.h"
+#include "sim/tally/adversary/raft_words.h"
 #include "tests/core/raft_harness_invariants.h"
 
 namespace tally {
@@ -246,14 +247,5 @@ class RaftCluster {
   RaftInvariants invariants_;
   std::vector<std::string> narration_;
 };
-
-// ---- Descriptions for human readers, defined in raft_harness_words.cpp
-
-std::string describe(const Message& message);
-std::string describe(const HardState& hard_state);
-// Returns a line such as `3: term 2, "x"` for each entry in the node's log.
-std::vector<std::string> describe_log(const Raft& raft);
-// Returns a line such as "n1 leader, term 2, vote n1; log of terms 1 2; commit 2, durable 2".
-std::string describe_state(const Raft& raft);
 
 }  // namespace tally

@@ -46,8 +46,8 @@ Entry entry(uint64_t index, uint64_t term, uint64_t log_time = 7) {
 // two are never started. So it receives only the messages that the test sends.
 class Actor {
  public:
-  explicit Actor(uint32_t node, int64_t lease_ms = 0)
-      : params_(params_with(lease_ms)), network_(1, params_.network(), 0, 3, 1, kGroup, queue_) {
+  explicit Actor(uint32_t node)
+      : params_(calm_params()), network_(1, params_.network(), 0, 3, 1, kGroup, queue_) {
     host_ = std::make_unique<TallyHost>(env_, node - 1, unused_oracles_);
     host_->start();
   }
@@ -174,23 +174,12 @@ class Actor {
     while (queue_.now() < end) next_event();
     return *this;
   }
-  // Pretends that a client starts a read on this node.
-  Actor& receive_read_request() {
-    host_->on_deliver(
-        {{kFirstClient, endpoint_of(host_->id()), ClientRequest{.operation = ReadIndexRequest{}}}});
-    return *this;
-  }
   Actor& receive_write_request() {
     host_->on_deliver({{kFirstClient, endpoint_of(host_->id()), ClientRequest{}}});
     return *this;
   }
 
  private:
-  static Params params_with(int64_t lease_ms) {
-    Params params = calm_params();
-    params.mutable_raft()->set_lease_ms(lease_ms);
-    return params;
-  }
   void next_event() {
     const Event event = queue_.pop();
     if (event.kind == EventKind::kDisk) host_->on_disk(event.a);
@@ -224,7 +213,13 @@ class OraclesTest : public ::testing::Test {
   }
   // Makes the simulator check the most recent action of `actor` for bugs. Call this after every
   // action that you want checked.
-  void check_step(const Actor& actor) { oracles_.after_step(actor.host()); }
+  // The actors contradict each other on purpose, and no lemma could hold for them.
+  void check_step(const Actor& actor) {
+    const Output& output = actor.host().node().last_output();
+    oracles_.record_replacements(actor.raft(), output.persist_number, output.persist);
+    oracles_.check_theorems(actor.raft(), output);
+    oracles_.after_step(actor.host());
+  }
   void check_start(const Actor& actor) { oracles_.on_start(actor.host()); }
   // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
   void report_received(const Actor& actor, uint64_t from, Message message) {
@@ -278,23 +273,6 @@ AppendReply acknowledgement(uint64_t term, uint64_t match) {
   reply.success = true;
   reply.match_index = LogIndex(match);
   return reply;
-}
-
-// ---- reads: an old leader must not answer reads after a newer leader has committed an entry
-
-TEST_F(OraclesTest, ALeaseReadAfterANewerLeaderCommitsIsReported) {
-  Actor leader(1, /*lease_ms=*/200);
-  check_step(leader.win_election(3));
-  const Entry first = leader.raft().log().at(LogIndex(1));
-  const Entry second = entry(2, 2, first.log_time.value());
-  mark_durable_on_quorum(2, {first, second});
-  check_step(leader.wait_ms(5).receive(3, acknowledgement(1, 1)));
-  check_step(leader.receive_read_request());
-  expect_no_violation();
-  check_step(Actor(2).receive_entries(3, 2, {first, second}, 2));
-  expect_no_violation();
-  check_step(leader.receive_read_request());
-  expect_violation("reads", "a lease has not ended when a newer leader commits");
 }
 
 // ---- election safety: at most one leader per term, and one vote per node and term

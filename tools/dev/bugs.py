@@ -8,10 +8,10 @@ Each bug is a patch file, tests/bugs/NAME.patch. The file begins with lines that
     Oracle: leader completeness, linearizability
     Args: --scenario NAME
 
-`Oracle` lists the oracles that are expected to catch the bug. One of them is enough. `Args` is
-optional and contains arguments for the sweep. Unless it names a level or a scenario, a bug in net/
-is looked for at the server level, and any other at the node level. With --cluster, the bug is
-in the program tallyd, which runs unchanged.
+`Oracle` lists the oracles that are expected to catch the bug. One of them is enough. Without
+`Args`, a default sweep must catch the bug. `Args` has arguments for the sweep. Unless they name a
+level or a scenario, a bug in net/ is then looked for at the server level, and any other at the node
+level. With --cluster, the bug is in the program tallyd, which runs unchanged.
 
 The first failing seed of each range of seeds is shrunk to a small scenario, which is written to
 build/bugs/out/NAME/NAME-SEED.txtpb. Its story is written beside it, and must show every node,
@@ -124,7 +124,8 @@ def catch(program, bug, first, last, jobs, out):
         failure = min(failures, key=lambda line: line["seed"])
         result["oracle"] = failure["violation"]["oracle"]
         result["seed"] = failure["seed"]
-        result["seeds"] = failure["seed"] - first + 1
+        if failure["seed"] <= last:  # otherwise it is one of the added runs of Raft alone
+            result["seeds"] = failure["seed"] - first + 1
     return result
 
 

@@ -32,7 +32,7 @@ import mutants_draw
 from mutants_draw import Mutant
 from variants import Build
 
-# Ten consecutive seeds have the default mix of the node level and the server level.
+# Ten consecutive seeds have the default mix of the three levels.
 BLOCK_SEEDS = 10
 # A mutant can make a loop allocate without end.
 MEMORY_KIB_MAX = 4 << 20
@@ -143,8 +143,7 @@ def judge(program: pathlib.Path, mutant: Mutant, clean: list[Block], seconds: fl
         if spent >= seconds:
             break
         if block.failure:
-            report.update(block.failure, caught=True,
-                          seeds=block.failure["seed"] - clean[0].first_seed + 1)
+            report.update(block.failure, caught=True)
             break
     report["cpu_ns"] = round(spent * 1e9)
     return report

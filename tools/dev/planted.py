@@ -70,7 +70,7 @@ class Bug:
     @property
     def arguments(self) -> list[str]:
         given = shlex.split(self.fields.get("Args", ""))
-        if {"--level", "--scenario", "--cluster"} & set(given):
+        if not given or {"--level", "--scenario", "--cluster"} & set(given):
             return given
         # Only the server level runs net/, and the node level finds all other bugs sooner.
         is_in_net = "\n+++ b/net/" in self.patch.read_text(encoding="utf-8")

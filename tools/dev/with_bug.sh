@@ -24,7 +24,7 @@ run_with_bug() {  # NAME COMMAND ARGUMENT...
   [[ -n ${TALLY_BUG_HANDED_OVER:-} ]] || say "-- the bug $name: ${facts[0]}"
   if [[ $command == sweep ]]; then
     # Some bugs show only at one level, in one scenario, or with certain parameters.
-    if [[ ! " $* " =~ \ --(level|scenario|cluster)[\ =] ]]; then
+    if [[ ${#needed[@]} -gt 0 && ! " $* " =~ \ --(level|scenario|cluster)[\ =] ]]; then
       say "-- it is looked for with: ${needed[*]}"
       for at in "${!needed[@]}"; do
         [[ ! -f ${needed[at]} || $caller_directory == "$top" ]] || needed[at]=$top/${needed[at]}
@@ -33,7 +33,7 @@ run_with_bug() {  # NAME COMMAND ARGUMENT...
     fi
     [[ " $*" == *" --seeds"* ]] || set -- --seeds 1..1000 "$@"
     [[ " $*" == *" --jobs"* ]] || set -- --jobs "$jobs" "$@"
-  elif [[ ${needed[*]} != "--level node" && -z ${TALLY_BUG_HANDED_OVER:-} ]]; then
+  elif [[ ${#needed[@]} -gt 0 && -z ${TALLY_BUG_HANDED_OVER:-} ]]; then
     say "-- a run may need these flags to show it: ${needed[*]}"
   fi
   [[ " ${needed[*]} " != *" --cluster "* ]] || targets+=(tallyd)

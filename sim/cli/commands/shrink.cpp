@@ -21,6 +21,7 @@
 #include "sim/cli/runner/supervisor.h"
 #include "sim/explain/json.h"
 #include "sim/explain/layout.h"
+#include "sim/plan/levels.h"
 #include "sim/replay/capsule.h"
 #include "sim/shrink/shrink.h"
 #include "sim/world/stages.h"
@@ -85,10 +86,11 @@ void print_text(const ShrinkResult& result, const Size& before, const Size& afte
   const auto row = [](const char* what, auto from, auto to) {
     fmt::print("  {:<11} {:>7} -> {}\n", what, from, to);
   };
-  row("faults", before.faults, after.faults);
+  const bool has_moves = sim::is_raft_level(result.spec.params);  // each event is one
+  if (!has_moves) row("faults", before.faults, after.faults);
   row("nodes", before.nodes, after.nodes);
-  row("operations", before.operations, after.operations);
-  row("noise", before.noise, after.noise);
+  if (!has_moves) row("operations", before.operations, after.operations);
+  if (!has_moves) row("noise", before.noise, after.noise);
   row("events", before.events, after.events);
   for (const sim::RemovalTrial& without : result.without) {
     fmt::print("{}",

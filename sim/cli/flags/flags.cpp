@@ -127,10 +127,10 @@ CLI::Option* add_set(CLI::App& command, std::vector<std::string>& assignments) {
       .add_option_function<std::string>(
           "--level",
           [&assignments](const std::string& level) { assignments.push_back("level=" + level); },
-          "What to simulate: whole servers with their sockets, or only their nodes, which is "
-          "faster [default: the scenario's level, or else the seed decides]")
-      ->type_name("server|node")
-      ->check(is_one_of({"server", "node"}));
+          "What to simulate: whole servers with their sockets, only their nodes, or Raft alone, "
+          "which is the fastest [default: the scenario's level, or else the seed decides]")
+      ->type_name("server|node|raft")
+      ->check(is_one_of({"server", "node", "raft"}));
   return command
       .add_option_function<std::vector<std::string>>(
           "--set",

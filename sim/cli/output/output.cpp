@@ -106,13 +106,19 @@ std::string also_text(const RunResult& result) {
 }
 
 std::string level_text(const RunSpec& spec) {
-  return has_levels(spec.subject) ? fmt::format(", {} level", sim::level_name(spec.params)) : "";
+  if (!is_tallys_own(spec.subject)) return {};
+  return fmt::format(", {} level", sim::level_name(spec.params));
 }
 
 std::string run_header_text(const RunSpec& spec) {
   const std::string origin =
       spec.variation_of.empty() ? "" : "; begins like the scenario " + printable(spec.variation_of);
   const sim::Params& params = spec.params;
+  if (sim::is_raft_level(params)) {
+    return fmt::format("seed {}, commit {}{}, {} planned\nsimulated: Raft alone, on {}\n",
+                       spec.seed, commit_id(), level_text(spec), counted(spec.moves.size(), "move"),
+                       counted(static_cast<uint64_t>(params.nodes()), "node"));
+  }
   return sim::wrapped_lines(
       fmt::format("seed {}, commit {}{}, {} planned{}\nsimulated: {}{}\n", spec.seed, commit_id(),
                   level_text(spec), counted(spec.plan.size(), "fault"), origin,
@@ -233,10 +239,10 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
     text += wording.after_violation(*result.violation);
   text += also_text(result);
   text += "\n" + outcome + faults_text(result);
-  std::string tested =
-      fmt::format("{} in {} simulated ms ({} ms real), {}", counted(result.event_count, "event"),
-                  with_commas(result.sim_time.count() / 1'000'000),
-                  with_commas(wall_ns / 1'000'000), counted(fired, "fault"));
+  std::string tested = fmt::format(
+      "{} in {} simulated ms ({} ms real)", counted(result.event_count, "event"),
+      with_commas(result.sim_time.count() / 1'000'000), with_commas(wall_ns / 1'000'000));
+  if (!subject.faults.empty() || !subject.source.empty()) tested += ", " + counted(fired, "fault");
   if (subject.reports(NoteKind::committed)) {
     tested += fmt::format(", {} {} committed", with_commas(result.committed_count),
                           result.committed_count == 1 ? "entry" : "entries");

@@ -21,6 +21,10 @@ using sim::Json;
 inline bool has_levels(const sim::Subject& subject) {
   return subject.parameters.contains("server.tls");
 }
+// The same, but also true for the subject of the Raft level.
+inline bool is_tallys_own(const sim::Subject& subject) {
+  return subject.parameters.contains("raft.inflight_appends");
+}
 
 // The exit codes of tallysim. docs/reference/interfaces.md explains them.
 inline constexpr int kExitOk = 0;

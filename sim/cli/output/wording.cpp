@@ -12,7 +12,8 @@ namespace {
 
 std::string checked_in_code(const sim::RunResult& result) {
   if (!result.is_ok() || !result.reason.empty()) return {};
-  std::string text = "checked: the nodes after every event, all answers";
+  std::string text = "checked: the nodes after every event";
+  if (result.ops.total() > 0) text += ", all answers";
   if (!result.liveness_excused) text += ", and the recovery";
   if (result.answers.judged > 0) text += " with " + counted(result.answers.judged, "answer");
   return labelled("", text);

@@ -15,7 +15,7 @@ void list_fields(auto& each, RunOrder& order) {
   sim::RunSpec& spec = order.spec;
   each(order.stage, spec.seed, spec.params, spec.plan, spec.healed, spec.noise, spec.operations,
        spec.redraw, spec.second_hold, spec.spins, spec.record, spec.lists_passes, spec.takes_stacks,
-       spec.waits_for_recovery, spec.sought_clause, spec.strategies);
+       spec.waits_for_recovery, spec.sought_clause, spec.strategies, spec.moves);
 }
 void list_fields(auto& each, sim::RunResult& run) {
   each(run.verdict, run.reason, run.violation, run.seed, run.digest, run.checkpoints, run.marks,
@@ -25,7 +25,7 @@ void list_fields(auto& each, sim::RunResult& run) {
        run.work.checks, run.work.steps, run.work.places, run.scene, run.properties,
        run.frames_corrupted, run.member_changes, run.disk_losses, run.first_fault_event, run.record,
        run.cpu_ns, run.sharing_problem, run.also, run.test, run.longest_without_service,
-       run.work.longest_delay_us, run.sides, run.warnings);
+       run.work.longest_delay_us, run.sides, run.warnings, run.raft_run_count, run.raft_cpu_ns);
 }
 
 void list_fields(auto& each, sim::TestRun& test) {

@@ -56,7 +56,7 @@ void report_failed_check(const std::string& message) {
 // Tally leaves both to a debugger.
 RunResult run_for_story(sim::World& world, const sim::Subject& subject) {
   std::optional<CrashReports> crash_reports;
-  if (has_levels(subject)) crash_reports.emplace();  // simulate() has them for any other
+  if (is_tallys_own(subject)) crash_reports.emplace();  // simulate() has them for any other
   return supervisor_of(subject).run(world, INT32_MAX,
                                     [] { report_failed_check("one step of a node does not end"); });
 }

@@ -163,6 +163,8 @@ class Sweep {
     record_.event_count += result.event_count;
     events_.push_back(result.event_count);
     record_.cpu_ns += result.cpu_ns;
+    record_.raft_run_count += result.raft_run_count;
+    record_.raft_cpu_ns += result.raft_cpu_ns;
     record_.answer_count += result.answers.all;
     record_.judged_answer_count += result.answers.judged;
     record_.add_outage(static_cast<uint64_t>(result.longest_without_service.count()), result.seed);
@@ -391,8 +393,8 @@ std::optional<FileKind> kind_of_seed_file(const SweepOptions& options, const std
   uint64_t seed = 0;
   const char* end = name.data() + name.size();
   const auto [rest, error] = std::from_chars(name.data() + dash + 1, end, seed);
-  if (error != std::errc() || seed < options.first_seed || seed > options.last_seed)
-    return std::nullopt;
+  const bool is_swept = seed >= options.first_seed && seed <= options.last_seed;
+  if (error != std::errc() || (!is_swept && seed < sim::kFirstRaftSeed)) return std::nullopt;
   if (capsule_path(options, seed).ends_with("/" + name)) return FileKind::kCapsule;
   int ordinal = 1;
   if (*rest == '-') std::from_chars(rest + 1, end, ordinal);

@@ -36,8 +36,8 @@ class CheckerNotes {
     note({kElectionSafety, kLeaderCompleteness, kMonotone}, has_seen(NoteKind::became_leader));
     note({kStateMachineSafety}, has_seen(NoteKind::committed));
     if (has_levels(subject_)) {
-      note({kMembers, kLogMatching, kLeaderAppendOnly, kDurability, kService, kAnswers, kReads,
-            kSessions, kLeadership, kLogTime, kCodec});
+      note({kMembers, kLogMatching, kLeaderAppendOnly, kDurability, kBeliefs, kDuties, kService,
+            kAnswers, kReads, kSessions, kLeadership, kLogTime, kCodec});
       note({kCatchingUp}, has_seen(NoteKind::snapshot_installed));
       if (has_fired(sim::STOP)) note({kPlannedStop});
       if (has_fired(sim::UNSAFE_RECOVER)) note({kRecovery, kDrill});

@@ -113,7 +113,12 @@ std::string tested_row(const sim::SweepRecord& record) {
   all.add(sum_of(record.work.actions).good, "action");
   all.add(assertions_that(record, sim::PropertyState::kHeld).size(), "assertion", " that held");
   all.add(sum_of(record.work.commands).total(), "test command");
-  return labelled("tested", all.text(", "));
+  const std::string text = labelled("tested", all.text(", "));
+  if (record.raft_run_count == 0) return text;
+  return text +
+         labelled("", fmt::format("and {} of Raft alone, in {} % of the CPU time",
+                                  counted(record.raft_run_count, "run"),
+                                  100 * record.raft_cpu_ns / std::max<uint64_t>(1, record.cpu_ns)));
 }
 
 std::string outage_row(const sim::SweepRecord& record) {

@@ -130,6 +130,8 @@ void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, Json
                {"events", record.event_count},
                {"wall_ns", record.wall_ns},
                {"cpu_ns", record.cpu_ns},
+               {"raft_runs", record.raft_run_count},
+               {"raft_cpu_ns", record.raft_cpu_ns},
                {"seen", seen},
                {"never_seen", Json::array_of(never_seen(record))},
                {"required", Json::array_of(record.required)},

@@ -18,6 +18,7 @@
 #include "sim/cli/runner/shared_runs.h"
 #include "sim/cli/runner/supervisor.h"
 #include "sim/cli/sweep/seed_queue.h"
+#include "sim/plan/levels.h"
 
 namespace tally::tools {
 namespace {
@@ -42,6 +43,12 @@ struct Shared {
 extern "C" void __gcov_dump();
 #endif
 
+// A default sweep of the counter gives each seed some runs of the Raft level.
+bool adds_raft_runs(const SweepOptions& options) {
+  return options.subject.raft_level && options.subject.requests.has_counters &&
+         options.assignments.empty() && options.scenario_name.empty();
+}
+
 // Runs one seed after the other, and sends the result of each, until no seeds are left. An empty
 // message announces that the next result is only an interim one (see OnInterim).
 int work(const SweepOptions& options, const std::string& sharing_problem, Shared& shared,
@@ -56,8 +63,7 @@ int work(const SweepOptions& options, const std::string& sharing_problem, Shared
     parent.send(packed(std::move(result)));
   };
   RepeatCounts repeated;
-  while (const std::optional<uint64_t> taken = shared.seeds.take(worker)) {
-    const uint64_t seed = *taken;
+  const auto run_seed = [&](uint64_t seed) {
     shared.running[worker].store(seed);
     sim::RunSpec spec;
     const std::string error =
@@ -71,6 +77,30 @@ int work(const SweepOptions& options, const std::string& sharing_problem, Shared
       result.set_verdict(sim::RunResult::Verdict::kUndecided,
                          "the options conflict with the random choices of this seed: " + error);
     }
+    return result;
+  };
+  while (const std::optional<uint64_t> seed = shared.seeds.take(worker)) {
+    sim::RunResult result = run_seed(*seed);
+    const bool adds = adds_raft_runs(options) && *seed < sim::kFirstRaftSeed;
+    // A failure of such a run takes the place of the seed's own result, so each seed has one.
+    for (uint64_t i = 0; adds && result.is_ok() && i < sim::kRaftRunsPerSeed; ++i) {
+      const uint64_t began_ns = used_cpu_ns();
+      sim::RunResult added = run_seed(sim::first_raft_seed_of(*seed) + i);
+      const uint64_t took_ns = used_cpu_ns() - began_ns;
+      const uint64_t cpu_ns = result.cpu_ns + took_ns;
+      const uint64_t raft_cpu_ns = result.raft_cpu_ns + took_ns;
+      if (added.is_ok()) {
+        result.digest += added.digest;
+        for (const auto& [reason, count] : added.excuses) result.excuses[reason] += count;
+      } else {
+        result = std::move(added);
+      }
+      result.cpu_ns = cpu_ns;
+      result.raft_cpu_ns = raft_cpu_ns;
+      result.raft_run_count = i + 1;
+    }
+    // The parent must not take a later death of this process for another failure.
+    shared.running[worker].store(result.seed);
     parent.send(packed(std::move(result)));
     shared.running[worker].store(kNoSeed);
   }

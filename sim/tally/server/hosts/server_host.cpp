@@ -307,6 +307,7 @@ void ServerHost::configure(size_t position, NodeConfig& node, WalConfig& wal) {
   // The Redis clients need lifetimes.
   node.raft.feature_level = std::max(feature_level(), FeatureLevel::k2);
   node.raft.seed = draw(election_seed(), group);
+  if (group == 0) node.raft_observer = this;
   node.snapshot_piece_bytes = given.snapshot_piece_bytes;
   wal = wal_config_of(env_.params, wal.known_batch);
   if (group != 0) {

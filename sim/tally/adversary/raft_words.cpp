@@ -1,10 +1,8 @@
-// Describes the messages, events and nodes of the Raft test harness in English. These descriptions
-// appear in the transcripts, which people review.
+#include "sim/tally/adversary/raft_words.h"
+
 #include <fmt/format.h>
 
 #include <variant>
-
-#include "tests/core/raft_harness.h"
 
 namespace tally {
 namespace {
@@ -27,7 +25,10 @@ std::string describe(const VoteRequest& request) {
 
 std::string describe(const VoteReply& reply) {
   return fmt::format("{} {}, term {}", reply.pre_vote ? "pre-vote" : "vote",
-                     reply.granted ? "granted" : "refused", reply.term.value());
+                     reply.granted    ? "granted"
+                     : reply.abstains ? "refused as damaged"
+                                      : "refused",
+                     reply.term.value());
 }
 
 std::string describe(const AppendRequest& request) {
@@ -42,7 +43,8 @@ std::string describe(const AppendRequest& request) {
 }
 
 std::string describe(const AppendReply& reply) {
-  const std::string tail = describe_round(reply.round);
+  const std::string tail = describe_round(reply.round) + (reply.repair != 0 ? ", damaged" : "") +
+                           (reply.full ? ", disk full" : "");
   if (reply.success) {
     return fmt::format("append answer, term {}: matches and durable up to {}{}", reply.term.value(),
                        reply.match_index.value(), tail);
@@ -62,22 +64,47 @@ std::string describe(const Message& message) {
   if (const auto* timeout_now = std::get_if<TimeoutNow>(&message)) {
     return fmt::format("campaign now, term {}", timeout_now->term.value());
   }
+  if (const auto* piece = std::get_if<SnapshotRequest>(&message)) {
+    return fmt::format("snapshot, term {}: up to {}, piece {} of {}{}", piece->term.value(),
+                       position(piece->id.last.index, piece->id.last.term), piece->piece + 1,
+                       piece->id.piece_count, describe_round(piece->round));
+  }
+  if (const auto* reply = std::get_if<SnapshotReply>(&message)) {
+    return fmt::format("snapshot answer, term {}: needs piece {}{}", reply->term.value(),
+                       reply->next_piece + 1, describe_round(reply->round));
+  }
   return "not a Raft message";
 }
 
 std::string describe(const HardState& hard_state) {
   if (hard_state.voted_for == kNoNode) return fmt::format("term {}", hard_state.term.value());
+  if (hard_state.voted_for == kForgottenVote) {
+    return fmt::format("term {}, vote forgotten", hard_state.term.value());
+  }
   return fmt::format("term {}, vote n{}", hard_state.term.value(), hard_state.voted_for.value());
+}
+
+std::string describe(const Members& members) {
+  std::string voters;
+  std::string learners;
+  for (const Member& member : members.list()) {
+    (member.votes ? voters : learners) += fmt::format(" {}", member.id.value());
+  }
+  return fmt::format("{}voters{}{}{}", members.is_changing() ? "changing to " : "", voters,
+                     learners.empty() ? "" : ", learners", learners);
+}
+
+std::string describe(const Entry& entry) {
+  if (entry.type == EntryType::kMembers) return describe(*Members::decode(entry.data.view()));
+  return entry.type == EntryType::kNoop ? "no-op" : fmt::format("\"{}\"", entry.data.view());
 }
 
 std::vector<std::string> describe_log(const Raft& raft) {
   std::vector<std::string> lines;
-  for (LogIndex i{1}; i <= raft.log().last_index(); ++i) {
+  for (LogIndex i = raft.log().base_index() + 1; i <= raft.log().last_index(); ++i) {
     const Entry& entry = raft.log().at(i);
-    const std::string what =
-        entry.type == EntryType::kNoop ? "no-op" : fmt::format("\"{}\"", entry.data.view());
-    lines.push_back(fmt::format("  {}: term {}, {}{}", i.value(), entry.term.value(), what,
-                                i <= raft.commit_index() ? ", committed" : ""));
+    lines.push_back(fmt::format("  {}: term {}, {}{}", i.value(), entry.term.value(),
+                                describe(entry), i <= raft.commit_index() ? ", committed" : ""));
   }
   if (lines.empty()) lines.push_back("  empty");
   return lines;
@@ -85,10 +112,14 @@ std::vector<std::string> describe_log(const Raft& raft) {
 
 std::string describe_state(const Raft& raft) {
   std::string log = "empty log";
-  for (LogIndex i{1}; i <= raft.log().last_index(); ++i) {
-    log = (i == LogIndex(1) ? "log of terms" : log) +
+  const EntryMark& base = raft.log().base();
+  for (LogIndex i = base.index + 1; i <= raft.log().last_index(); ++i) {
+    log = (i == base.index + 1 ? "log of terms" : log) +
           fmt::format(" {}", raft.log().term_at(i).value());
   }
+  if (base.index != LogIndex(0))
+    log = "snapshot up to " + position(base.index, base.term) + ", " + log;
+  if (raft.is_repairing()) log = "damaged, " + log;
   std::string leader;
   if (!raft.is_leader() && raft.leader() != kNoNode) {
     leader = fmt::format(" of n{}", raft.leader().value());
