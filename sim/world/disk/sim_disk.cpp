@@ -215,9 +215,7 @@ std::string SimDisk::unsynced_files_text() const {
   return text;
 }
 
-uint64_t SimDisk::free_bytes() {
-  return used_bytes() >= capacity_bytes_ ? 0 : capacity_bytes_ - used_bytes();
-}
+uint64_t SimDisk::free_bytes() { return room_bytes(); }
 
 // ---- Asynchronous calls, whose completion is reported later ----
 

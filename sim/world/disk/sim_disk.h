@@ -331,6 +331,12 @@ class SimDisk final : public Disk {
     return std::any_of(durable_names_.begin(), durable_names_.end(),
                        [&](const Name& entry) { return is_wanted(entry.name); });
   }
+  // Grows whenever the creation, renaming or removal of a file becomes durable.
+  uint64_t durable_name_change_count() const { return names_ordinal_; }
+  // What free_bytes() returns.
+  uint64_t room_bytes() const { return capacity_bytes_ - std::min(capacity_bytes_, used_bytes()); }
+  // Returns true if no call is in flight.
+  bool is_idle() const { return std::ranges::count(ops_, 0U, &Op::id) == std::ssize(ops_); }
   // What was lost in crashes and failed syncs since the beginning of the run, for statistics.
   // wipe() does not reset these numbers.
   const DiskLosses& losses() const { return losses_; }
