@@ -51,6 +51,8 @@ class TallyHost : public RaftHost, protected RaftObserver, private tally::Networ
   }
   // REQUIRES: has_node()
   const Node& node() const { return *node_; }
+  // The log of that node. Null if a subclass runs the node.
+  const Wal* wal() const { return wal_ ? &*wal_ : nullptr; }
 
   // The classes Host and RaftHost explain the following functions.
   std::string damage(const Fault& fault) override;
