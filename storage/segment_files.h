@@ -32,7 +32,13 @@ class SegmentFiles {
   uint64_t current_number() const { return current_number_; }
   // Returns the name of the file to which the log is being written.
   const std::string& current_name() const { return current_name_; }
-  // Returns true if this process has begun that segment.
+  // Returns the number of the log's oldest segment. Files with lower numbers are obsolete.
+  uint64_t first_number() const { return first_segment_; }
+  // Returns the number of the spare segment if that is ready for batches, and otherwise 0.
+  uint64_t ready_number() const {
+    return spare_state_ == SpareState::kReady ? last_segment_ + 1 : 0;
+  }
+  // Returns true if this process has begun the current segment.
   bool has_begun_current() const { return current_number_ != 0 && resume_offset_ == 0; }
   // Adds a segment to the log, and returns its number. `log_end` is the current end of the log, and
   // `prev_log_index` is the index of the log's last entry. Call open_next() before writing to the

@@ -122,6 +122,12 @@ class Wal final : public Storage, private DiskClient {
   void count_recovery() { last_batch_ += kBatchesPerRecovery - last_batch_ % kBatchesPerRecovery; }
   // For reports and tests: returns where the log will end once all pending writes have completed.
   LogPosition end() const { return end_; }
+  // For the simulator, which compares them with the disk. The layout is that of the file of end().
+  bool is_writing() const { return busy_; }
+  const SegmentLayout& layout() const { return layout_; }
+  const SegmentFiles& segments() const { return segments_; }
+  // Batches may be appended to the file of end() up to this offset. 0: the next begins a new file.
+  uint64_t capacity() const { return capacity_; }
 
  private:
   // Identifies a disk call, so that Wal knows which call has completed. Only one of these calls is

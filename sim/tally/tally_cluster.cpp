@@ -91,6 +91,9 @@ void TallyCluster::check_step(RaftHost& stepped) {
   oracles_.after_step(host);
   directories_.after_step(host);
   local_reads_.after_step(host);
+  if (const Wal* wal = host.wal()) {
+    file_beliefs_[host.number()].check({host, host.node(), *wal, ""}, oracles_);
+  }
   const Raft& raft = host.node().raft();
   while (last_reported_index_ < raft.commit_index() && !oracles_.violation()) {
     const Entry& entry = raft.log().at(++last_reported_index_);

@@ -9,6 +9,7 @@
 
 #include "sim/raft/raft_cluster.h"
 #include "sim/tally/directories.h"
+#include "sim/tally/file_beliefs.h"
 #include "sim/tally/local_reads.h"
 #include "sim/tally/majority_oracle.h"
 #include "sim/tally/tally_host.h"
@@ -60,6 +61,7 @@ class TallyCluster : public RaftCluster {
   MajorityOracle majority_{run_, *this, oracles_.answers()};
   LocalReads local_reads_;
   Directories directories_;
+  std::vector<FileBeliefs> file_beliefs_{static_cast<size_t>(env_.params.nodes())};  // by host
   RaftHosts hosts_;
   // The last committed log entry that was passed to Workload::on_commit(). Each entry must be
   // passed to it exactly once, in order.
