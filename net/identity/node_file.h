@@ -62,6 +62,8 @@ class NodeFile {
   // Returns false while what remember_peer() has learned about `peer` is not durable.
   bool has_stored_peer(NodeId peer) const { return !unstored_peers_.contains(peer); }
   bool exists() const { return content_.version() != 0; }
+  // The content in memory, which may be newer than the file.
+  const net::NodeFile& content() const { return content_; }
 
   // Creates the file at a node's first start.
   //

@@ -98,6 +98,13 @@ class HostedGroup final : private Clock,
   DataDirectory& disk() const { return directory_.disk(); }
   const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }
+  // Returns true from a successful start_node() until the group fails or is closed.
+  bool is_serving() const { return started_ && transport_ != nullptr && failure_.empty(); }
+  // Returns true if the node has executed a step in the last turn.
+  bool has_stepped() const { return has_stepped_; }
+  // Both are null before start_node().
+  const Node* node() const { return node_.get(); }
+  const Wal* wal() const { return wal_.get(); }
 
   // Takes no more requests from clients, and hands leadership over if this node leads. The group
   // must keep running until has_stopped(): by then, every request that it has taken is answered,

@@ -48,6 +48,11 @@ class Server final {
   void check_invariants() const;
   // The identities of the groups, as far as this node knows them.
   std::vector<uint64_t> group_identities() const;
+  // The groups in the order of the options. They are created during the start.
+  size_t group_count() const { return groups_.size(); }
+  const HostedGroup& group(size_t position) const { return *groups_[position]; }
+  // Returns what a request for the status would get now. REQUIRES: the group is serving.
+  net::Status status(size_t position) const { return groups_[position]->metrics().status; }
 
   void start();
   // turn() must be called at this time, or as soon as the platform has events of poll_kind().

@@ -6,6 +6,7 @@
 
 #include "sim/raft/message_narrator.h"
 #include "sim/tally/plan/planned_changes.h"
+#include "sim/tally/server/beliefs/server_beliefs.h"
 #include "sim/tally/server/clients/careless_client.h"
 #include "sim/tally/server/clients/failover_client.h"
 #include "sim/tally/server/clients/last_round.h"
@@ -113,10 +114,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   }
   void begin_last_round(const std::vector<NodeId>& nodes) override {
     for (const NodeId node : nodes) {
-      auto& host = static_cast<ServerHost&>(host_at(node.value() - 1));
-      host.check_node_file();
       // A reset that a fault has swallowed would keep a slot taken for longer than this round.
-      env_.tcp->probe_vanished_clients(host.number());
+      env_.tcp->probe_vanished_clients(host_at(node.value() - 1).number());
     }
     for (size_t group = 0; group < group_count(); ++group) {
       if (const Node* leader = leader_in(hosts_, group)) {
@@ -178,6 +177,14 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     inspector_->on_state(group, node);
   }
 
+  void on_turn(ServerHost& host) override { beliefs_.after_turn(host); }
+  void on_peer_receive(ServerHost& host, size_t position, const Envelope& envelope) override {
+    beliefs_.on_receive(host, position, envelope);
+  }
+  void on_peer_send(ServerHost& host, size_t position, const Envelope& envelope) override {
+    beliefs_.on_send(host, position, envelope);
+  }
+
   void on_node_receive(ServerHost& host, const Envelope& envelope) override {
     oracles_.on_receive(host, envelope);
     if (trace_) trace_->on_node_receive(host, envelope);
@@ -197,6 +204,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
 
   std::optional<Past> past_;
   GroupRules other_groups_{oracles_};
+  ServerBeliefs beliefs_{env_, oracles_};
   std::set<size_t> led_groups_;  // those that have had a leader
   PortOracle ports_{env_.params, hosts_, oracles_};
   std::optional<MessageTrace> trace_;

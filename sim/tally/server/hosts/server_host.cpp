@@ -6,7 +6,6 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "core/raft/replaced.h"
-#include "net/identity/node_file.h"
 #include "net/redis/redis_server.h"
 #include "sim/plan/streams.h"
 #include "sim/raft/message_narrator.h"
@@ -185,6 +184,7 @@ void ServerHost::run_node() {
 }
 
 void ServerHost::after_turn() {
+  owner_.on_turn(*this);
   if (is_crashing()) return;
   if (probation_ && has_process()) after_turn_in_probation();
   if (!has_process()) return judge_exit();
@@ -207,25 +207,6 @@ void ServerHost::note_if_able() {
     has_led_ |= leader == id();
   }
   if (is_able) able_at_ = env_.queue.now();
-}
-
-void ServerHost::check_node_file() {
-  if (node().raft().members_index() == LogIndex(0) || has_damaged_node_file()) return;
-  NodeFile file;
-  const std::string error = file.load(*platform_, main_directory_of(env_.params));
-  const std::vector<Member> stored = file.members().members;
-  for (const Member& member : members().list()) {
-    if (std::ranges::count(stored, member) > 0) continue;
-    oracles_.violate(Oracle::kMembers, "the file NODE lacks a committed member",
-                     fmt::format("the file NODE of n{} does not have n{} as its log does{}",
-                                 id().value(), member.id.value(), error));
-  }
-  for (const Member& member : stored) {
-    if (members().find(member.id) != nullptr) continue;
-    oracles_.violate(Oracle::kMembers, "the file NODE keeps a removed member",
-                     fmt::format("the file NODE of n{} still has n{}, which its log has removed",
-                                 id().value(), member.id.value()));
-  }
 }
 
 void ServerHost::judge_exit() {
@@ -359,6 +340,7 @@ void ServerHost::on_receive(size_t position, const Envelope& envelope) {
   const size_t group = group_at(env_.params, position);
   if (is_watched(0)) oracles_.answers(group).on_receive(*this, envelope);
   handovers_[group].on_receive(envelope);
+  if (!is_client(envelope.from) && !is_cut_off()) owner_.on_peer_receive(*this, position, envelope);
   // A receipt precedes each message.
   if (probation_ && group == 0 && !is_client(envelope.from)) {
     witnesses_.on_reached(node_of(envelope.from));
@@ -387,6 +369,7 @@ void ServerHost::on_gone(size_t position, NodeId peer) {
 void ServerHost::on_send(size_t position, const Envelope& envelope) {
   const size_t group = group_at(env_.params, position);
   handovers_[group].on_send(envelope);
+  if (!is_client(envelope.to)) owner_.on_peer_send(*this, position, envelope);
   if (probation_) return on_send_in_probation(group, envelope.message);
   if (is_watched(group)) {
     check_sent(envelope);

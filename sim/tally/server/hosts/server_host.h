@@ -36,7 +36,12 @@ class ServerHostOwner {
   virtual void on_node_step(ServerHost& host) = 0;
   // The node of another group has executed a step.
   virtual void on_other_node_step(ServerHost& host, size_t group, const Node& node) = 0;
-  // The node is about to get this message, or has sent it.
+  // The server has started, or has had a turn. Its process may have ended in that.
+  virtual void on_turn(ServerHost& host) = 0;
+  // The node of any group is about to get this message from a peer, or has sent it to a peer.
+  virtual void on_peer_receive(ServerHost& host, size_t position, const Envelope& envelope) = 0;
+  virtual void on_peer_send(ServerHost& host, size_t position, const Envelope& envelope) = 0;
+  // The node of the first group is about to get this message, or has sent it.
   virtual void on_node_receive(ServerHost& host, const Envelope& envelope) = 0;
   virtual void on_node_send(ServerHost& host, const Envelope& envelope) = 0;
   // These functions let the administrator run tallyctl.
@@ -76,9 +81,10 @@ class ServerHost final : public TallyHost, private GroupObserver {
   // The node of any group, counted from 0, or null unless it runs.
   const Node* node_in(size_t group) const;
   const Member* find_in_group(size_t group, const Members& members) const override;
-  // Checks that the file NODE has the members of the node's log.
-  // REQUIRES: has_node(), and the members have long been the same.
-  void check_node_file();
+  // REQUIRES: the host is not down.
+  const Server& server() const { return *server_; }
+  // Returns true if the process has crashed or was withdrawn, so that its beliefs mean nothing.
+  bool is_cut_off() const { return is_crashing() || is_withdrawn_; }
   // Returns true while a fault limits the room on the disk.
   bool is_disk_limited() { return disk_.free_bytes() < UINT64_MAX / 2; }
   // Says that `peer` has received this message from this host's node.

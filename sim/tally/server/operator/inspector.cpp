@@ -24,7 +24,8 @@ Inspector::Inspector(ClientMachine& machine, const RaftHosts& hosts)
     : machine_(machine),
       hosts_(hosts),
       status_period_(ms(machine.env().params.server().status_ms())),
-      next_status_at_(status_period_) {}
+      next_status_at_(status_period_),
+      has_led_(static_cast<size_t>(machine.env().params.groups())) {}
 
 void Inspector::stop() {
   status_period_ = Duration(0);
@@ -39,6 +40,7 @@ void Inspector::on_node_step(const ServerHost& host) {
 }
 
 void Inspector::on_state(size_t group, const Node& node) {
+  if (node.raft().is_leader()) has_led_[group] = true;
   if (backup_ == nullptr) return;
   states_[group].after.try_emplace(node.state().applied_index(), node.state());
 }
@@ -90,16 +92,35 @@ void Inspector::on_wake() {
     states_.clear();
   }
   if (status_ != nullptr) status_->on_wake();
-  if (status_ != nullptr && status_->is_done()) check_status(std::exchange(status_, {})->said());
+  if (status_ != nullptr && status_->is_done()) {
+    check_verdict(*status_);
+    check_status(std::exchange(status_, {})->said());
+  }
   if (status_period_ == Duration(0) || status_ != nullptr) return;
   if (machine_.now() < next_status_at_) return machine_.wake_at(next_status_at_);
   next_status_at_ = machine_.now() + status_period_;
+  for (size_t group = 0; group < has_led_.size(); ++group) {
+    has_led_[group] = std::ranges::any_of(hosts_, [&](const auto& host) {
+      const Node* node = static_cast<const ServerHost&>(*host).node_in(group);
+      return node != nullptr && node->raft().is_leader();
+    });
+  }
   const bool is_json = process_count_ % 2 == 0;
   status_ = run(is_json ? "status --json" : "status", 0,
                 [is_json](tools::ClusterFlags flags, const tools::Cluster& cluster) {
                   flags.json = is_json;
                   return tools::status_command(flags, cluster);
                 });
+}
+
+void Inspector::check_verdict(const Tallyctl& status) const {
+  if (may_meet_foreign_node_) return;
+  const bool is_too_good = status.has_succeeded() && std::ranges::count(has_led_, false) > 0;
+  if (!is_too_good && status.exit_code() != tools::kExitViolation) return;
+  machine_.oracles().violate(
+      Oracle::kCommands, "tallyctl status judges a group wrongly",
+      is_too_good ? "tallyctl status exits with 0, but a group has had no leader while it ran"
+                  : "tallyctl status finds a split or a second cluster: " + status.said());
 }
 
 void Inspector::check_status(const std::string& said) {

@@ -1,6 +1,7 @@
 // Inspector is the part of the administrator's work that leaves the cluster alone: it runs
 // `tallyctl status` and `tallyctl backup`, and holds the drills (sim/tally/server/drills/drill.h).
-// It checks that the status names only leaders that were elected.
+// It checks that the status names only leaders that were elected, that it succeeds only if every
+// group has had a leader while it ran, and that it reports no split.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +37,7 @@ class Inspector {
  private:
   std::unique_ptr<Tallyctl> run(std::string words, uint32_t first_peer, Tallyctl::Command command);
   void check_status(const std::string& said);
+  void check_verdict(const Tallyctl& status) const;
 
   ClientMachine& machine_;
   const RaftHosts& hosts_;
@@ -45,6 +47,7 @@ class Inspector {
   uint64_t drill_count_ = 0;
   bool may_meet_foreign_node_ = false;
   std::set<std::pair<NodeId, Term>> leaders_;
+  std::vector<bool> has_led_;        // by group, since the last status began
   std::vector<GroupStates> states_;  // by group, while a backup runs
   BackupInMemory file_;
   std::unique_ptr<Tallyctl> status_;
