@@ -263,7 +263,7 @@ const OracleDescription kOracles[] = {
      {"a client's command is executed in another cluster",
       "a second bootstrap founds a second cluster", "an old copy is not exposed",
       "nodes that were turned away elect a leader", "a cluster has two histories",
-      "a server starts with a damaged file NODE", "a node gets a message from a stranger",
+      "a server starts with a damaged file NODE", "a node admits a stranger",
       "a message passes before the file NODE allows it", "a receipt is wrong or missing",
       "an identity is settled without agreement"}},
     {Oracle::kCommands,
