@@ -98,6 +98,7 @@ class HostedGroup final : private Clock,
   DataDirectory& disk() const { return directory_.disk(); }
   const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }
+  const PeerLinks& links() const { return transport_->links(); }
   // Returns true from a successful start_node() until the group fails or is closed.
   bool is_serving() const { return started_ && transport_ != nullptr && failure_.empty(); }
   // Returns true if the node has executed a step in the last turn.

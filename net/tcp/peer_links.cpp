@@ -437,6 +437,13 @@ bool PeerLinks::is_accepted_by(NodeId id) const {
       peers_, [&](const Peer& peer) { return peer.id == id && peer.lanes[kControl].ready; });
 }
 
+uint64_t PeerLinks::directory_of(NodeId id) const {
+  for (const Peer& peer : peers_) {
+    if (peer.id == id && peer.lanes[kControl].ready) return peer.lanes[kControl].directory_id;
+  }
+  return 0;
+}
+
 size_t PeerLinks::refusing_count() const {
   return static_cast<size_t>(std::count_if(peers_.begin(), peers_.end(), [](const Peer& peer) {
     return peer.refusal != net::REFUSAL_NONE && peer.is_member;

@@ -53,6 +53,8 @@ class PeerLinks {
   void report_if_gone(NodeId id);
 
   bool is_accepted_by(NodeId id) const;
+  // Returns the data directory that has accepted this node as the peer `id`, or 0.
+  uint64_t directory_of(NodeId id) const;
   // Returns true if this node has tried to connect to every peer, and each attempt has succeeded or
   // failed.
   bool has_tried_all() const;

@@ -178,6 +178,9 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   }
 
   void on_turn(ServerHost& host) override { beliefs_.after_turn(host); }
+  void on_peer_reached(ServerHost& host, size_t position, NodeId peer) override {
+    beliefs_.on_reached(host, position, peer);
+  }
   void on_peer_receive(ServerHost& host, size_t position, const Envelope& envelope) override {
     beliefs_.on_receive(host, position, envelope);
   }

@@ -9,7 +9,7 @@
 namespace tally::sim {
 namespace {
 
-constexpr std::string_view kStranger = "a node gets a message from a stranger";
+constexpr std::string_view kStranger = "a node admits a stranger";
 constexpr std::string_view kTooEarly = "a message passes before the file NODE allows it";
 constexpr std::string_view kBadReceipt = "a receipt is wrong or missing";
 
@@ -28,7 +28,7 @@ uint64_t key_of(const Envelope& envelope) {
     return Term(0);
   };
   const auto* reply = std::get_if<AppendReply>(&envelope.message);
-  return draw(envelope.from.value(), envelope.to.value(), envelope.message.index(),
+  return draw(0, envelope.from.value(), envelope.to.value(), envelope.message.index(),
               std::visit(term_of, envelope.message).value(),
               reply != nullptr ? reply->match_index.value() : 0);
 }
@@ -37,6 +37,7 @@ uint64_t key_of(const Envelope& envelope) {
 
 void PeerBeliefs::on_stored(const GroupView& view, const net::NodeFile& stored) {
   Directory& directory = directories_[stored.directory_id()];
+  directory.id = view.host.id();
   directory.is_founder = !view.host.options().join;
   directory.has_told_of_log |= stored.batch() > 0;
   holders_[stored.identity().value()].insert(view.host.id());
@@ -45,6 +46,24 @@ void PeerBeliefs::on_stored(const GroupView& view, const net::NodeFile& stored) 
 void PeerBeliefs::on_durable(const GroupView& view, uint64_t batch) {
   uint64_t& highest = directories_[view.file().directory_id()].durable_batch;
   highest = std::max(highest, batch);
+}
+
+void PeerBeliefs::on_members(const Members& members) {
+  for (const Member& member : members.list()) directories_[member.directory_id].was_listed = true;
+}
+
+// Only a node that waits to join accepts a new directory before a leader has added it.
+void PeerBeliefs::on_reached(const GroupView& view, NodeId peer) {
+  const Directory& own = directories_[view.file().directory_id()];
+  const Directory& other = directories_[view.group.links().directory_of(peer)];
+  const bool is_joining = !own.is_founder && view.file().is_waiting_to_join();
+  const bool may_accept = other.is_founder || other.was_listed || is_joining;
+  const bool may_be_accepted = own.is_founder || own.was_listed || !other.is_founder;
+  if (other.id == peer && may_accept && may_be_accepted) return;
+  view.violate(
+      Oracle::kIdentity, kStranger,
+      fmt::format("has met n{}, but one of them has a directory that the group has never had",
+                  peer.value()));
 }
 
 void PeerBeliefs::on_send(const GroupView& view, const Envelope& envelope) {

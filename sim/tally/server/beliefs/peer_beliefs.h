@@ -16,6 +16,10 @@ class PeerBeliefs {
  public:
   // In these functions, `stored` is the durable file NODE of the node in `view`.
   void on_stored(const GroupView& view, const net::NodeFile& stored);
+  // Call this when the node has other members in its log, even if the process has crashed since.
+  void on_members(const Members& members);
+  // Call this when the node and `peer` have accepted each other in a handshake.
+  void on_reached(const GroupView& view, NodeId peer);
   void on_send(const GroupView& view, const Envelope& envelope);
   void on_receive(const GroupView& view, const net::NodeFile& stored, const Envelope& envelope);
   // Call this when the log has made `batch` durable, even if the process has crashed since.
@@ -25,7 +29,9 @@ class PeerBeliefs {
 
  private:
   struct Directory {
+    NodeId id;
     bool is_founder = false;
+    bool was_listed = false;       // a list of members in some log has had it
     bool has_told_of_log = false;  // its durable NODE has said that there is a log
     uint64_t durable_batch = 0;    // the highest
   };

@@ -41,6 +41,10 @@ void ServerBeliefs::after_turn(const ServerHost& host) {
       process.durable_batch = group.wal()->durable_batch();
       peers.on_durable(view, process.durable_batch);
     }
+    if (group.is_serving() && view.raft().members_index() != process.members_index) {
+      process.members_index = view.raft().members_index();
+      peers.on_members(view.raft().members());
+    }
     if (host.is_cut_off()) continue;
     const bool has_ended = !host.has_process();
     const bool is_thorough = ++process.step_count % kStepsPerThoroughCheck == 0 || has_ended;
@@ -51,6 +55,10 @@ void ServerBeliefs::after_turn(const ServerHost& host) {
     peers.check_identity(view);
     if (is_thorough) peers.check_receipts(view);
   }
+}
+
+void ServerBeliefs::on_reached(const ServerHost& host, size_t position, NodeId peer) {
+  groups_[position].peers.on_reached(view_of(host, position), peer);
 }
 
 void ServerBeliefs::on_send(const ServerHost& host, size_t position, const Envelope& envelope) {

@@ -21,6 +21,7 @@ class ServerBeliefs {
 
   // See ServerHostOwner.
   void after_turn(const ServerHost& host);
+  void on_reached(const ServerHost& host, size_t position, NodeId peer);
   void on_send(const ServerHost& host, size_t position, const Envelope& envelope);
   void on_receive(const ServerHost& host, size_t position, const Envelope& envelope);
 
@@ -30,6 +31,7 @@ class ServerBeliefs {
     uint64_t start_count = 0;
     uint64_t step_count = 0;
     uint64_t durable_batch = 0;
+    LogIndex members_index;
     FileBeliefs files;
     NodeFileBeliefs node_file;
     StatusClaims status;

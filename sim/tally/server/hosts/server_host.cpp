@@ -353,6 +353,7 @@ void ServerHost::on_receive(size_t position, const Envelope& envelope) {
 void ServerHost::on_reached(size_t position, NodeId peer) {
   const size_t group = group_at(env_.params, position);
   if (group == 0) witnesses_.on_reached(peer);
+  if (!is_cut_off()) owner_.on_peer_reached(*this, position, peer);
 }
 
 void ServerHost::on_gone(size_t position, NodeId peer) {

@@ -38,6 +38,8 @@ class ServerHostOwner {
   virtual void on_other_node_step(ServerHost& host, size_t group, const Node& node) = 0;
   // The server has started, or has had a turn. Its process may have ended in that.
   virtual void on_turn(ServerHost& host) = 0;
+  // Any group has made a handshake with `peer`. `position` is that of the group in the options.
+  virtual void on_peer_reached(ServerHost& host, size_t position, NodeId peer) = 0;
   // The node of any group is about to get this message from a peer, or has sent it to a peer.
   virtual void on_peer_receive(ServerHost& host, size_t position, const Envelope& envelope) = 0;
   virtual void on_peer_send(ServerHost& host, size_t position, const Envelope& envelope) = 0;
