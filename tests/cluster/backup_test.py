@@ -146,6 +146,10 @@ def test_a_survivor_whose_groups_have_only_the_backup_keeps_them():
         for file, content in while_restoring.items():
             file.write_bytes(content)
         recover = ("unsafe-recover", str(new.data(1)), "--accept-data-loss")
+        subprocess.run([*TOO_SMALL_FOR_A_LOG, BIN / "tallyctl", "--peers", new.peers(), *recover],
+                       capture_output=True, timeout=60, check=False)
+        interrupted = (new.data(1) / "counter" / "NODE").read_text()
+        expect("\nbatch:" in interrupted, f"a server would restore again: {interrupted}")
         new.ctl(*recover)
         for file in new.data(1).glob("stock/[ws]*-*"):  # the log and the snapshot
             file.unlink()

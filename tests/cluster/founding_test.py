@@ -38,6 +38,23 @@ def test_a_majority_founds_nothing_but_keeps_a_founded_cluster_going():
         expect(cluster.ctl("--timeout-ms", "30000", "inc", "hits").stdout == "2\n", "two of three")
 
 
+def test_the_order_of_the_peers_does_not_matter():
+    with unstarted() as cluster:
+        usual = cluster.peers
+        backwards = ",".join(reversed(usual().split(",")))
+        cluster.peers = lambda node=None: backwards if node == 1 else usual(node)
+        for node in cluster.ids:
+            cluster.start(node)
+        expect(cluster.ctl("inc", "hits").stdout == "1\n", "all have met")
+        cluster.wait_equal()
+        for node in cluster.ids:
+            cluster.kill(node)
+        file = cluster.data(1) / "NODE"
+        file.unlink()
+        cluster.ctl("unsafe-recover", str(cluster.data(1)), "--accept-data-loss", peers=backwards)
+        expect("voters: 1\nvoters: 2\nvoters: 3\n" in file.read_text(), file.read_text())
+
+
 def test_two_emptied_nodes_do_not_begin_at_zero():
     with Cluster(BIN, flags=FAST) as cluster:
         cluster.ctl("inc", "hits", "5")

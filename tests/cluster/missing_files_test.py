@@ -205,6 +205,27 @@ def test_a_repair_that_waits_compacts_its_log():
         cluster.wait_equal()
 
 
+def test_unsafe_recover_does_not_rewrite_the_log_of_an_unfinished_repair():
+    with Cluster(BIN, nodes=5, flags=FLAGS) as cluster:
+        leader = cluster.wait_leader()
+        damaged, absent, *_ = (node for node in cluster.ids if node != leader)
+        cluster.ctl("inc", "hits")
+        cluster.wait_equal()
+        cluster.stop(absent)
+        cluster.stop(damaged)
+        os.truncate(newest_segment(cluster, damaged), 2048)
+        cluster.start(damaged)
+        cluster.ctl("inc", "hits")
+        last = status_of(cluster, leader)["last_index"]
+        wait_for(lambda: status_of(cluster, damaged).get("durable_index", 0) >= last, "the entries")
+        for node in list(cluster.processes):
+            cluster.kill(node)
+        directory = str(cluster.data(damaged))
+        cluster.ctl("unsafe-recover", directory, "--accept-data-loss")
+        dump = cluster.ctl("log", "dump", directory, code=None).stdout
+        expect("entry" in dump and "reset:" not in dump, dump)
+
+
 def test_status_names_the_way_out_for_two_forgotten_votes():
     with Cluster(BIN, nodes=5, flags=FLAGS) as cluster:
         cluster.make_leader(1)

@@ -810,7 +810,8 @@ def test_options_are_reloaded():
                 expect(time.monotonic() < until, f"no '{expected}': {cluster.log(1)[since:]}")
                 time.sleep(0.02)
 
-        with Cluster(BIN, nodes=1, flags=(*SHORT_TIMEOUTS, "--config", config.name)) as cluster:
+        with Cluster(BIN, nodes=1, flags=(*SHORT_TIMEOUTS, "--config", config.name),
+                     redis=True) as cluster:
             cluster.wait_leader()
             cluster.ctl("inc", "hits")
             say("snapshot_interval_ms: 100", "info node=1 reloaded: snapshot_interval_ms\n")
@@ -819,11 +820,16 @@ def test_options_are_reloaded():
             while "snapshot up to" not in cluster.log(1):
                 expect(time.monotonic() < until, "no snapshot by the new interval")
                 time.sleep(0.02)
+            expect("need a restart" not in cluster.log(1), cluster.log(1))
             say("snapshot_interval_ms: 100 segment_bytes: 100000 group: 'other'",
                 "need a restart: group, segment_bytes\n")
             say("snapshot_interval_ms: 0", "could not reload the options, so the old ones remain")
             say("snapshot_interval_ms: x", f"{config.name}:1:23")
             expect(cluster.ctl("inc", "hits").stdout == "3\n", "it goes on")
+            with open_sessions(cluster, 1, 1) as connection:
+                say("sessions_per_address_max: 1", "sessions_per_address_max")
+                connection.sendall(b"TALLY.OPEN\r\n")
+                expect(b"NOT_APPLIED" in connection.recv(1000), "the new limit holds")
 
 
 def open_sessions(cluster, node, count):

@@ -251,6 +251,15 @@ def test_an_address_that_dies_is_not_named_but_one_behind_a_nat_is():
                          in cluster.ctl("status", code=None).stderr, "status says why")
 
 
+def test_an_address_that_took_connections_without_an_answer_can_die_too():
+    (port,) = free_ports(1)
+    with Advertising(lambda own, node: port if node == 1 else own.redis_ports[node]) as cluster:
+        with socket.create_server(("127.0.0.1", port)) as listener:
+            listener.settimeout(PATIENCE)
+            listener.accept()[0].close()  # as a port with TLS does
+        wait_for(lambda: "no longer answers" in cluster.log(1), "a warning")
+
+
 def test_an_address_that_all_advertise_leads_to_the_master():
     with Advertising(lambda own, _node: own.redis_ports[3]) as cluster:
         wait_for(lambda: cluster.leader() == 1 and ask(cluster, 3, "ROLE").startswith("master"),

@@ -334,6 +334,8 @@ def test_status_says_how_many_more_nodes_may_fail_and_what_to_do():
         def says(words):
             return wait_for(lambda: words in cluster.ctl("status", code=None).stdout, words)
         says("voters 1, 2, 3: a majority is 2, so 1 more may fail")
+        said = cluster.ctl("status", code=None).stdout
+        expect("ignores node" not in said and "its entries do not" not in said, said)
         cluster.kill(3)
         says("and node 3 cannot take part, so no more may fail")
         says("node 3: start it again, or check its computer and the network. If it is lost")

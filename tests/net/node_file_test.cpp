@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/check.h"
+#include "net/identity/admission.h"
 #include "net/identity/receipts.h"
 #include "net/identity/refusal_policy.h"
 #include "net/tcp/frame.h"
@@ -149,6 +150,9 @@ TEST_F(NodeFileTest, BatchCountsAreSavedOnlyOnRequest) {
   EXPECT_EQ(again.batch(), 9u);
   EXPECT_EQ(again.peer_batch_count(0x4711).number, 90u);
   EXPECT_EQ(again.peer_batch_count(0x4712).number, 0u);
+  again.record_batch_count(9);
+  again.store_batch_counts();
+  EXPECT_TRUE(again.is_stored()) << "the same count needs no write";
 }
 
 TEST_F(NodeFileTest, ANewMembersReceiptIsSavedWhenItsAdditionIsCommitted) {
@@ -257,6 +261,20 @@ TEST_F(NodeFileTest, ANewNodeAcceptsEveryPeerUntilItIsAMember) {
   file.store_members({LogIndex(6), members});
   ASSERT_EQ(file.wait_until_stored(), "");
   EXPECT_FALSE(file.accepts(NodeId(3), 0x44, /*peer_was_added=*/true));
+}
+
+// The founder has never met the lost node, so only the word of the new node tells the two apart.
+TEST_F(NodeFileTest, ANodeThatWaitsToJoinDoesNotPassForTheFounderWithItsId) {
+  NodeFile founder;
+  ASSERT_EQ(founder.load(platform_, directory_), "");
+  TestNodeFile joiner(platform_);
+  ASSERT_EQ(joiner.open(directory_), "");
+  joiner.remove();
+  joiner.create(identity("tally", 2), "tally", "counter", {});
+  ASSERT_EQ(joiner.wait_until_stored(), "");
+  const MemberLists lists;
+  const net::Hello hello = Admission("counters", joiner, lists).make_hello(NodeId(1));
+  EXPECT_FALSE(founder.accepts(NodeId(2), hello.directory_id(), hello.was_added()));
 }
 
 // Delete the line that says "this node has written a log" from the NODE file. Loading must fail, or

@@ -279,6 +279,8 @@ TEST_F(RedisTest, CommandInfoAndPingGiveWellFormedReplies) {
   }
   EXPECT_EQ(ask("COMMAND COUNT"), ":50\r\n");
   EXPECT_NE(ask("INFO").find("role:master\r\n"), std::string::npos);
+  EXPECT_NE(ask("INFO server").find("\nos:"), std::string::npos);
+  EXPECT_EQ(server_->counts().accepted, 1u);
   leads_ = false;
   EXPECT_NE(ask("INFO replication").find("role:slave\r\n"), std::string::npos);
   EXPECT_EQ(ask("INFO keyspace").find("role:"), std::string::npos);

@@ -81,6 +81,9 @@ TEST(Resp, ALineOfWordsIsACommand) {
   EXPECT_THAT(words_of("  INCR \t hits  \n"), ElementsAre("INCR", "hits"));
   EXPECT_THAT(words_of("echo \"a b\\n\\x41\\\"\" 'c \\' d'\n"),
               ElementsAre("echo", "a b\nA\"", "c ' d"));
+  EXPECT_THAT(words_of(R"("\x4A\x4F\x4a\x4f\x30\x39")"
+                       "\n"),
+              ElementsAre("JOJO09"));
   EXPECT_THAT(words_of("\r\n"), IsEmpty());
   EXPECT_THAT(words_of("*0\r\n"), IsEmpty());
   EXPECT_THAT(words_of("*-1\r\n"), IsEmpty());

@@ -17,6 +17,7 @@
 #include "core/check.h"
 #include "core/draw.h"
 #include "net/posix/posix_platform.h"
+#include "net/tcp/client_network.h"
 #include "net/tls/openssl_credentials.h"
 #include "tests/effort.h"
 #include "tests/net/certificates.h"
@@ -267,6 +268,29 @@ class MaliciousNode final : private ConnectionOwner {
   net::HelloReply reply_;
   Listener listener_;
   std::vector<std::unique_ptr<Connection>> connections_;
+};
+
+// The network of a client of the nodes 1 to `node_count`.
+class TestClient final : private ClientNetworkOwner {
+ public:
+  TestClient(Platform& platform, uint64_t node_count)
+      : network(platform, "tally", "counter", {}, nullptr, *this) {
+    for (uint64_t id = 1; id <= node_count; ++id) network.set_node({NodeId(id), address_of(id)});
+  }
+  // Sends a read to node 1, unless the last one is under way.
+  void ask() {
+    if (!std::exchange(is_waiting, true)) network.send(NodeId(1), {.operation = QueryRequest()});
+    network.flush();
+  }
+
+  ClientNetwork network;
+  bool is_waiting = false;  // false once the last request has certainly not arrived
+
+ private:
+  void on_response(NodeId, const ClientResponse&) override {}
+  void on_node_broken(NodeId node, const std::string&, bool maybe_arrived) override {
+    if (node == NodeId(1)) is_waiting = maybe_arrived;
+  }
 };
 
 class TransportTest : public testing::Test {
@@ -644,6 +668,31 @@ TEST_F(TransportTest, AllHandshakesOfAConnectionMustNameTheSameNode) {
   caller.add_hello("other").set_node_id(3);
   run({&one}, [&] { return !caller.close_reason.empty(); });
   EXPECT_THAT(one.last_event(), HasSubstr("its handshakes name different nodes"));
+}
+
+TEST_F(TransportTest, ARequestThatHasCertainlyNotArrivedIsNeverSentLater) {
+  TestNode one(platform_, 1, {});
+  TestClient client(platform_, 1);
+  client.ask();
+  client.network.give_up_handshakes();
+  ASSERT_FALSE(client.is_waiting);
+  run({&one}, [&] {
+    client.ask();
+    return one.group(0).received_count > 0;
+  });
+  EXPECT_EQ(one.group(0).received_count, 1u);
+}
+
+TEST_F(TransportTest, AClientThatHasGivenUpAsksAllNodesAgainBeforeItTrustsOne) {
+  TestNode one(platform_, 1, {});
+  TestNode two(platform_, 2, {});
+  TestClient client(platform_, 2);
+  client.ask();
+  client.network.give_up_handshakes();
+  const Time pause_ends_at = monotonic_now() + std::chrono::milliseconds(50);
+  run({&one, &two}, [&] { return monotonic_now() > pause_ends_at; });
+  client.ask();
+  EXPECT_NE(client.network.connection_error(NodeId(2)), "not connected");
 }
 
 }  // namespace

@@ -943,6 +943,20 @@ TEST_F(WalDamage, AMisplacedBatchOrSegmentIsReportedAsDamage) {
       << recovered.message;
 }
 
+TEST_F(WalDamage, ABatchThatRepeatsANumberIsReportedAsDamage) {
+  BatchHeader header;
+  header.position = header.synced_up_to = ends.back();
+  header.directory_id = kIdentity.directory_id;
+  header.hard_state = {Term(kEntryCount), kNoNode};
+  header.number = node.wal->durable_batch();
+  std::string batch;
+  append_batch_record(header, batch);
+  node.world.poke(segment_name(3), ends.back().offset, batch);
+  const Recovered recovered = node.start();
+  EXPECT_EQ(recovered.outcome, Outcome::kDamaged);
+  EXPECT_NE(recovered.message.find("is out of order"), std::string::npos) << recovered.message;
+}
+
 TEST_F(WalDamage, ASegmentFromAnotherDataDirectoryIsRefused) {
   Node other(2);
   Identity identity = kIdentity;
@@ -1112,6 +1126,26 @@ TEST(WalSnapshot, ASnapshotAndItsPiecesSurviveARestart) {
   node.wal->read_piece(SnapshotId{mark(4), 1, 1}, 0);
   node.world.run();
   EXPECT_EQ(node.pieces_read, (std::vector<std::pair<uint64_t, std::string>>{{1, "two"}, {0, ""}}));
+}
+
+TEST(WalSnapshot, WithoutASnapshotNoPieceIsRead) {
+  Node node(1);
+  node.start();
+  node.wal->read_piece(SnapshotId{mark(4), 2, 1}, 1);
+  node.world.run();
+  EXPECT_EQ(node.pieces_read, (std::vector<std::pair<uint64_t, std::string>>{{1, ""}}));
+}
+
+TEST(WalSnapshot, ASnapshotThatLacksItsLastPieceIsInvalid) {
+  Node node(1);
+  node.start();
+  node.write(make_entries(1, 5));
+  ASSERT_TRUE(node.write_snapshot(mark(3), {"one", "two"}));
+  std::string bytes(node.world.disk.media(snapshot_name(LogIndex(3))).value());
+  SnapshotContent content;
+  ASSERT_EQ(parse_snapshot(bytes, content), "");
+  bytes.erase(content.offsets[1], content.offsets[2] - content.offsets[1]);
+  EXPECT_NE(parse_snapshot(bytes, content).find("no valid end record"), std::string::npos);
 }
 
 TEST(WalSnapshot, APieceOfAnotherSnapshotIsUnreadable) {
