@@ -39,6 +39,7 @@ void PeerBeliefs::on_stored(const GroupView& view, const net::NodeFile& stored) 
   Directory& directory = directories_[stored.directory_id()];
   directory.id = view.host.id();
   directory.is_founder = !view.host.options().join;
+  has_only_founders_ &= directory.is_founder;
   directory.has_told_of_log |= stored.batch() > 0;
   holders_[stored.identity().value()].insert(view.host.id());
 }
@@ -49,6 +50,7 @@ void PeerBeliefs::on_durable(const GroupView& view, uint64_t batch) {
 }
 
 void PeerBeliefs::on_members(const Members& members) {
+  has_only_founders_ = false;
   for (const Member& member : members.list()) directories_[member.directory_id].was_listed = true;
 }
 

@@ -26,6 +26,8 @@ class PeerBeliefs {
   void on_durable(const GroupView& view, uint64_t batch);
   void check_receipts(const GroupView& view) const;
   void check_identity(const GroupView& view);
+  // Returns true until the members change, or a node is started with --join.
+  bool has_only_founders() const { return has_only_founders_; }
 
  private:
   struct Directory {
@@ -48,6 +50,7 @@ class PeerBeliefs {
   Objection objection_to(const GroupView& view, const net::NodeFile& stored,
                          const Envelope& envelope, const Origin& origin);
 
+  bool has_only_founders_ = true;
   std::map<uint64_t, Directory> directories_;                  // by their ids
   std::unordered_map<uint64_t, std::vector<Origin>> origins_;  // by the key of the message
   std::map<uint64_t, std::set<NodeId>> holders_;  // who has stored each proposal for the identity

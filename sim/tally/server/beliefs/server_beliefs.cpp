@@ -11,7 +11,7 @@ constexpr uint64_t kStepsPerThoroughCheck = 128;
 }  // namespace
 
 ServerBeliefs::ServerBeliefs(const HostEnv& env, Oracles& oracles)
-    : env_(env), oracles_(oracles), groups_(static_cast<size_t>(env.params.groups())) {
+    : tcp_(*env.tcp), oracles_(oracles), groups_(static_cast<size_t>(env.params.groups())) {
   for (size_t position = 0; position < groups_.size(); ++position) {
     const size_t group = group_at(env.params, position);
     if (group != 0) groups_[position].prefix = directory_of_group(group) + "/";
@@ -51,7 +51,7 @@ void ServerBeliefs::after_turn(const ServerHost& host) {
     process.node_file.check(view, is_thorough);
     if (!group.is_serving() || has_ended) continue;
     process.files.check({host, *group.node(), *group.wal(), view.prefix}, oracles_);
-    process.status.check(view, env_, is_thorough);
+    process.status.check(view, tcp_, peers, is_thorough);
     peers.check_identity(view);
     if (is_thorough) peers.check_receipts(view);
   }

@@ -48,7 +48,7 @@ class ServerBeliefs {
   // Returns the process in `view`, which has seen what its disk has now.
   Process& process_of(const GroupView& view);
 
-  const HostEnv& env_;
+  const SimTcp& tcp_;
   Oracles& oracles_;
   std::vector<Group> groups_;  // by position
 };

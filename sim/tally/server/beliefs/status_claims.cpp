@@ -58,21 +58,22 @@ bool has_sockets_to(const ServerHost& host, const SimTcp& tcp, uint64_t peer) {
 }
 
 // A refusal tells the operator to replace a node or to change its options, so it needs a cause.
-bool has_cause(const GroupView& view, const Params& params, net::Refusal refusal) {
+bool has_cause(const GroupView& view, const PeerBeliefs& peers, net::Refusal refusal) {
   if (refusal == net::REFUSAL_NONE || refusal == net::REFUSAL_TOO_MANY) return true;
   if (view.host.may_meet_foreign_peer()) return true;
   const bool is_about_members =
       refusal == net::REFUSAL_UNKNOWN_NODE || refusal == net::REFUSAL_OTHER_DIRECTORY;
-  return is_about_members && params.spares() > 0;
+  return is_about_members && !peers.has_only_founders();
 }
 
-std::string peer_error(const GroupView& view, const HostEnv& env, const net::Status& status) {
+std::string peer_error(const GroupView& view, const SimTcp& tcp, const PeerBeliefs& peers,
+                       const net::Status& status) {
   for (const net::Status::Peer& peer : status.peers()) {
-    if (peer.connected() && !has_sockets_to(view.host, *env.tcp, peer.id())) {
+    if (peer.connected() && !has_sockets_to(view.host, tcp, peer.id())) {
       return fmt::format("calls n{} connected, but lacks a socket to it", peer.id());
     }
     for (const net::Refusal refusal : {peer.refusal(), peer.refused_as()}) {
-      if (has_cause(view, env.params, refusal)) continue;
+      if (has_cause(view, peers, refusal)) continue;
       return fmt::format("reports {} between it and n{}, which no fault explains",
                          net::Refusal_Name(refusal), peer.id());
     }
@@ -125,7 +126,8 @@ std::string StatusClaims::stall_error(const GroupView& view, const net::Status& 
   return writing_since_ < now - allowed - ms(4000) ? "is ready, but its disk hangs" : "";
 }
 
-void StatusClaims::check(const GroupView& view, const HostEnv& env, bool is_thorough) {
+void StatusClaims::check(const GroupView& view, const SimTcp& tcp, const PeerBeliefs& peers,
+                         bool is_thorough) {
   const Node& node = *view.group.node();
   const Raft& raft = node.raft();
   const Time now = view.host.clock();
@@ -148,13 +150,12 @@ void StatusClaims::check(const GroupView& view, const HostEnv& env, bool is_thor
   if (std::exchange(situation_, situation) == situation && !is_thorough) return;
 
   const net::Status status = view.host.server().status(view.position);
-  for (const std::string& error :
-       {figure_error(view, status), peer_error(view, env, status), stall_error(view, status)}) {
+  for (const std::string& error : {figure_error(view, status), peer_error(view, tcp, peers, status),
+                                   stall_error(view, status)}) {
     if (error.empty()) continue;
     view.violate(Oracle::kCommands, "a server describes its node wrongly", error);
   }
-  const std::string_view lack =
-      status.not_ready().empty() ? lack_of_ready_node(view, *env.tcp) : "";
+  const std::string_view lack = status.not_ready().empty() ? lack_of_ready_node(view, tcp) : "";
   if (lack.empty()) return;
   view.violate(Oracle::kReadiness, "a server says that it is ready, but cannot answer",
                fmt::format("calls itself ready without {}", lack));

@@ -7,7 +7,7 @@
 #include <string>
 #include <tuple>
 
-#include "sim/tally/server/beliefs/group_view.h"
+#include "sim/tally/server/beliefs/peer_beliefs.h"
 
 namespace tally::sim {
 
@@ -15,7 +15,7 @@ class StatusClaims {
  public:
   // Call this after each step of the node. A status costs as much as several steps, so
   // it is checked only if `is_thorough`, or if the node is in a new situation.
-  void check(const GroupView& view, const HostEnv& env, bool is_thorough);
+  void check(const GroupView& view, const SimTcp& tcp, const PeerBeliefs& peers, bool is_thorough);
 
  private:
   std::string stall_error(const GroupView& view, const net::Status& status) const;
