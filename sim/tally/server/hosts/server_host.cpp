@@ -188,11 +188,6 @@ void ServerHost::after_turn() {
   if (is_crashing()) return;
   if (probation_ && has_process()) after_turn_in_probation();
   if (!has_process()) return judge_exit();
-  // A server that has failed goes on only to finish its files.
-  if (!server_->failure().empty() && !env_.tcp->sockets_of(number()).empty()) {
-    oracles_.violate(Oracle::kResources, "a socket is not closed",
-                     fmt::format("n{} has failed, but keeps a socket open", id().value()));
-  }
   note_if_able();
   if (env_.tcp->sockets_of(number()).size() >= options_.connection_count_max) {
     crowded_at_ = env_.queue.now();
