@@ -8,7 +8,9 @@
 namespace tally::sim {
 namespace {
 
-constexpr std::string_view kNotStored = "the file NODE is not on the disk as its node believes";
+void report_unstored(const GroupView& view, std::string_view what) {
+  view.violate(Oracle::kDurability, "the file NODE is not on the disk as its node believes", what);
+}
 
 bool is_whole(std::string_view text) {
   return text.ends_with(checksum_line(text.substr(0, text.rfind("# checksum"))));
@@ -49,14 +51,14 @@ void NodeFileBeliefs::check(const GroupView& view, bool is_thorough) {
   is_thorough |= std::exchange(was_stored_, file.is_stored()) != file.is_stored();
   if (file.is_stored() && is_thorough) check_content(view);
   if (file.has_stored_batch() && stored_.batch() == 0) {
-    view.violate(Oracle::kDurability, kNotStored, "believes that NODE tells of its log");
+    report_unstored(view, "believes that NODE tells of its log");
   }
   if (!view.group.is_serving()) return;
   // A change is being written, or its write has failed within the last second.
   const bool rests = !file.is_stored() && !view.group.disk().is_changing("NODE");
   resting_since_ = rests ? std::min(resting_since_, view.host.clock()) : kNever;
   if (rests && view.host.clock() - resting_since_ > ms(1000)) {
-    view.violate(Oracle::kDurability, kNotStored, "has stopped trying to write NODE");
+    report_unstored(view, "has stopped trying to write NODE");
   }
   check_members(view, is_thorough);
 }
@@ -67,9 +69,9 @@ void NodeFileBeliefs::check_content(const GroupView& view) const {
   const bool has_stopped = server.phase() == Server::Phase::kEnded && server.failure().empty();
   const net::NodeFile& believed = view.file().content();
   if (binding_part(believed, has_stopped) == binding_part(stored_, has_stopped)) return;
-  view.violate(Oracle::kDurability, kNotStored,
-               has_stopped ? "has stopped without storing all that it knows in NODE"
-                           : "believes that NODE is stored, but its disk has another content");
+  report_unstored(view, has_stopped
+                            ? "has stopped without storing all that it knows in NODE"
+                            : "believes that NODE is stored, but its disk has another content");
 }
 
 // The file gets a list of members, with their directories, in the turn in which the node knows that

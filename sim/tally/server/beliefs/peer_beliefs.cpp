@@ -137,9 +137,9 @@ void PeerBeliefs::check_identity(const GroupView& view) {
     identity_ = identity;
     return;
   }
-  view.violate(Oracle::kIdentity, "an identity is settled without agreement",
-               identity_ == 0 ? "settles an identity that no quorum has stored"
-                              : "settles a second identity");
+  const std::string_view what = identity_ == 0 ? "settles an identity that no quorum has stored"
+                                               : "settles a second identity";
+  view.violate(Oracle::kIdentity, "an identity is settled without agreement", what);
 }
 
 }  // namespace tally::sim

@@ -117,10 +117,10 @@ void Inspector::check_verdict(const Tallyctl& status) const {
   if (may_meet_foreign_node_) return;
   const bool is_too_good = status.has_succeeded() && std::ranges::count(has_led_, false) > 0;
   if (!is_too_good && !contains(status.said(), "has split")) return;
-  machine_.oracles().violate(
-      Oracle::kCommands, "tallyctl status judges a group wrongly",
+  const std::string what =
       is_too_good ? "tallyctl status exits with 0, but a group has had no leader while it ran"
-                  : "tallyctl status finds a split: " + status.said());
+                  : "tallyctl status finds a split: " + status.said();
+  machine_.oracles().violate(Oracle::kCommands, "tallyctl status judges a group wrongly", what);
 }
 
 void Inspector::check_status(const std::string& said) {
