@@ -46,6 +46,8 @@ class Directories {
   // node on `host` is still waiting for that. A real administrator would see this in the node's
   // status.
   bool is_new_node(const TallyHost& host) const;
+  // Returns true if the node accepts every peer that was added later, like itself.
+  bool accepts_added_nodes(uint32_t host) const { return nodes_[host].is_waiting_to_join; }
   // Returns true if `peer`'s node id appears in `host`'s own member list, or in a newer list that
   // `host` has received.
   bool has_heard_of(const TallyHost& host, const TallyHost& peer) const;

@@ -86,10 +86,25 @@ bool TallyCluster::may_lack_entries(NodeId id) const {
   return host.has_lost_write() || (with_lost_writes_.contains(id) && host.is_pending_replacement());
 }
 
+// Until a new node has a vote, its members may be from long before it was added. If it went by
+// them, it could refuse the very leader that would bring it up to date.
+void TallyCluster::check_has_vote(const TallyHost& host) {
+  const auto is_own_vote = [&](const Member& member) {
+    return member.id == host.id() && member.votes;
+  };
+  if (std::ranges::any_of(host.node().raft().reachable_members(), is_own_vote)) return;
+  oracles_.violate(
+      Oracle::kBeliefs, "a new node trusts its members too early",
+      mentioning("{} refuses nodes that its members lack, although it has no vote yet", host.id()));
+}
+
 void TallyCluster::check_step(RaftHost& stepped) {
   TallyHost& host = host_at(stepped.number());
   oracles_.after_step(host);
+  const bool accepted_added_nodes = directories_.accepts_added_nodes(host.number());
   directories_.after_step(host);
+  if (accepted_added_nodes && !directories_.accepts_added_nodes(host.number()))
+    check_has_vote(host);
   local_reads_.after_step(host);
   if (const Wal* wal = host.wal()) {
     file_beliefs_[host.number()].check({host, host.node(), *wal, ""}, oracles_);

@@ -29,6 +29,7 @@ class TallyCluster : public RaftCluster {
   void watch_service(SimClients& clients) override { majority_.after_event(clients); }
   void begin_last_round(const std::vector<NodeId>& nodes) override;
   bool admit(const RaftHost& host, const Packet& packet, VirtualTime sent_at) override;
+  void check_has_vote(const TallyHost& host);
   void check_step(RaftHost& host) override;
   std::optional<std::vector<Member>> next_members(
       const RaftHost& leader, const Fault& fault,
