@@ -83,6 +83,8 @@ class Members {
   size_t majority_count() const { return majority_of(voter_count()); }
   // Returns true if a change of the voters has begun and has not ended.
   bool is_changing() const { return !previous_.empty(); }
+  // Returns the members from before that change, or none.
+  const std::vector<Member>& previous() const { return previous_; }
   // Returns the members that belong to the group now, sorted by id. While the voters are changing,
   // the result contains both the old and the new members.
   std::vector<Member> all() const;

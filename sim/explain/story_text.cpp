@@ -100,7 +100,7 @@ std::string story_lines_text(const RunResult& result, const Story& story,
       all += fmt::format("{:{}}{} (--all shows them)\n", "", width + 16, text);
       continue;
     }
-    if (line.kind == TraceLine::kDetail || line.kind == TraceLine::kSent) {
+    if (line.kind == TraceLine::kDetail || line.kind == TraceLine::kAside) {
       const std::string indent(width + 18, ' ');
       all += wraps ? wrapped(indent, text) : indent + text + "\n";
       continue;

@@ -30,6 +30,7 @@ constexpr std::string_view kExamples = R"(
   healed: [1, 2, 3]
   noise { from: 1 to: 2 ordinal: 1 effect: LOSE }
   operation { client: 0 at_us: 500000 request: "add hits 1" }
+  move { kind: DELIVER node: 2 peer: 1 message: APPEND }
   expect { leader_within_ms: 1000 }
   group: ELECTION
   catches: "commit-prior-term"

@@ -345,8 +345,7 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
   spec.params = planner.draw(subject, scenario, seed);
   planner.override_with(subject, scenario, seed, spec.params);
   if (is_raft_level(spec.params) && (!scenario.noise().empty() || !scenario.operation().empty())) {
-    return error_in(scenario.noise().empty() ? "operation" : "noise", 0,
-                    "the level 'raft' has neither operations nor noise; use moves");
+    return error_in("", -1, "the level 'raft' has neither operations nor noise; use moves");
   }
   Params ranged = spec.params;
   if (!subject.source.empty()) ranged.set_nodes(9);  // its file decides, and may have more

@@ -205,6 +205,21 @@ class SequenceDiagram {
   std::string steps_;
 };
 
+// Makes one line of each step of the Raft level, whose messages get arrows anyway.
+void fold_details(std::vector<TraceLine>& lines) {
+  std::vector<TraceLine> folded;
+  for (TraceLine& line : lines) {
+    if (line.kind == TraceLine::kAside) continue;
+    if (line.kind != TraceLine::kDetail || folded.empty()) {
+      folded.push_back(std::move(line));
+      continue;
+    }
+    folded.back().kind = TraceLine::kStep;
+    folded.back().effects.push_back({std::move(line.words)});
+  }
+  lines = std::move(folded);
+}
+
 }  // namespace
 
 std::string shiviz_log(const Story& story) {
@@ -246,6 +261,7 @@ std::string shiviz_log(const Story& story) {
 
 std::string mermaid_diagram(const RunSpec& spec, const RunResult& result, const Story& story) {
   std::vector<TraceLine> lines = outline_of(spec.subject, result, story, kLineCountMax / 2).lines;
+  fold_details(lines);
   shorten(lines);
   SequenceDiagram diagram(spec, story, lines);
   if (result.violation) diagram.add_note_for_all("violation: " + result.violation->message.text());

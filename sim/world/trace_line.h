@@ -62,7 +62,7 @@ struct TraceLine {
     kDecidingRun,    // a test has been mere load so far, and begins again
     kBulkLoad,       // its end
     kDetail,         // continues the line before it
-    kSent,           // the same, about a message that a later line may deliver
+    kAside,          // the same, but a story can do without it
     kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
   };

@@ -2,8 +2,11 @@
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 
+#include <filesystem>
+#include <fstream>
 #include <ostream>
 #include <set>
+#include <sstream>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -16,6 +19,7 @@
 #include "sim/tally/tally_subject.h"
 #include "sim/workload/workload.h"
 #include "tests/effort.h"
+#include "tests/surroundings.h"
 
 namespace tally::sim {
 
@@ -70,7 +74,25 @@ uint64_t count_of(NoteKind note, const RunResult& result) {
   return result.notes[static_cast<size_t>(note)];
 }
 
-// Generates the phases of a run, and shrinks by removing moves.
+// Removes ever smaller groups of moves, and then shortens each RUN.
+rc::Seq<std::vector<Move>> simpler_moves(const std::vector<Move>& moves) {
+  std::vector<std::pair<size_t, size_t>> cuts;  // the first move, and how many go
+  for (size_t width = moves.size() / 2; width > 0; width /= 2) {
+    for (size_t first = 0; first + width <= moves.size(); first += width)
+      cuts.emplace_back(first, width);
+  }
+  for (size_t i = 0; i < moves.size(); ++i) {
+    if (moves[i].kind() == Move::RUN && moves[i].count() > 1) cuts.emplace_back(i, 0);
+  }
+  return rc::seq::map(rc::seq::fromContainer(cuts), [=](const std::pair<size_t, size_t>& cut) {
+    std::vector<Move> rest = moves;
+    const auto first = rest.begin() + static_cast<ptrdiff_t>(cut.first);
+    if (cut.second == 0) first->set_count(first->count() * 3 / 4);
+    rest.erase(first, first + static_cast<ptrdiff_t>(cut.second));
+    return rest;
+  });
+}
+
 rc::Gen<std::vector<Move>> moves_for(const RunSpec& spec) {
   const auto phases = rc::gen::container<std::vector<uint32_t>>(
       rc::gen::resize(100, rc::gen::arbitrary<uint32_t>()));
@@ -78,19 +100,7 @@ rc::Gen<std::vector<Move>> moves_for(const RunSpec& spec) {
     std::vector<Move> moves;
     for (const uint32_t phase : phases(random, size).value())
       draw_phase(seed, phase, params, moves);
-    return rc::shrinkable::shrinkRecur(std::move(moves), [](const std::vector<Move>& some) {
-      return rc::seq::mapcat(
-          rc::seq::takeWhile(rc::seq::iterate(some.size() / 2, [](size_t n) { return n / 2; }),
-                             [](size_t width) { return width > 0; }),
-          [=](size_t width) {
-            return rc::seq::map(rc::seq::range<size_t>(0, some.size() / width), [=](size_t i) {
-              std::vector<Move> rest = some;
-              const auto first = rest.begin() + static_cast<ptrdiff_t>(i * width);
-              rest.erase(first, first + static_cast<ptrdiff_t>(width));
-              return rest;
-            });
-          });
-    });
+    return rc::shrinkable::shrinkRecur(std::move(moves), &simpler_moves);
   };
 }
 
@@ -163,6 +173,39 @@ TEST(RaftLevel, TellingARunDoesNotChangeIt) {
   }
 }
 
+TEST(RaftLevel, EveryDrawnPlanIsAValidScenario) {
+  for (uint64_t seed = 1; seed <= 100; ++seed) {
+    const RunSpec spec = random_spec(seed);
+    EXPECT_EQ(spec_of(scenario_text(explicit_scenario(spec)), seed).moves.size(),
+              spec.moves.size());
+  }
+}
+
+TEST(RaftLevel, TheKeptScenariosPass) {
+  int count = 0;
+  for (const auto& file : std::filesystem::directory_iterator(source_path("tests/scenarios"))) {
+    if (file.path().extension() != ".txtpb") continue;
+    std::ostringstream text;
+    text << std::ifstream(file.path()).rdbuf();
+    Scenario scenario;
+    ASSERT_EQ(parse_scenario(text.str(), file.path().string(), scenario), "");
+    if (scenario.move().empty()) continue;
+    ++count;
+    World world(spec_of(text.str(), scenario.has_seed() ? scenario.seed() : 1));
+    RunResult result = run_to_verdict(world);
+    apply_expectations(scenario, result);
+    EXPECT_TRUE(result.is_ok()) << file.path() << ": " << fingerprint(result);
+  }
+  EXPECT_GT(count, 0);
+}
+
+TEST(RaftLevel, ARunNamesTheMovesThatHadNoEffect) {
+  RunSpec spec =
+      spec_of("move { kind: HEAL } move { kind: START node: 1 } move { kind: READ node: 1 }");
+  spec.keeps_chronicle = true;
+  EXPECT_TRUE(run(spec).remarks.contains("no effect: move 2"));
+}
+
 TEST(RaftLevel, OnlyHighSeedsChooseIt) {
   const std::string any = "swarm: true params { level: ANY }";
   EXPECT_FALSE(is_raft_level(spec_of(any, kFirstRaftSeed - 1).params));
@@ -190,6 +233,9 @@ TEST(RaftLevel, AWrongScenarioIsRefusedWithItsCause) {
       {"move { kind: RUN count: 1 until: 'lunch' }", "unknown note"},
       {"move { kind: CHANGE node: 1 voter: [1, 2] learner: 2 }", "a member twice"},
       {"move { kind: READ role: FOLLOWER }", "LEADER or SUBJECT"},
+      {"move { kind: PROPOSE node: 1 count: 5 }", "count, which means nothing"},
+      {"params { level: RAFT raft { heartbeat_ms: 5 } }", "at least 100"},
+      {"params { level: RAFT raft { election_timeout_ms: 2000 } }", "always 1000"},
       {"params { level: RAFT nodes: 6 }", "at most 5"},
       {"params { level: RAFT } fault { kind: CRASH trigger { at_ms: 1 } }", "moves in place of"},
       {"params { level: RAFT } operation { request: 'get a' }", "neither operations nor noise"},

@@ -100,7 +100,9 @@ std::string tested_row(const sim::SweepRecord& record) {
     if (one.good > 0) ++kind_count;
   }
   all.add(fault_count, "fault", " of " + counted(kind_count, "kind"));
-  if (fault_count == 0) all.items.emplace_back("no fault");
+  // The Raft level has moves in place of faults.
+  const bool has_moves = record.checkers.contains("duties") && !record.checkers.contains("answers");
+  if (fault_count == 0 && !has_moves) all.items.emplace_back("no fault");
   if (const sim::Work& work = record.work; work.longest_delay_us > 0) {
     const auto tried =
         std::ranges::count_if(work.places, [](const auto& one) { return one.second > 0; });
@@ -113,7 +115,7 @@ std::string tested_row(const sim::SweepRecord& record) {
   all.add(sum_of(record.work.actions).good, "action");
   all.add(assertions_that(record, sim::PropertyState::kHeld).size(), "assertion", " that held");
   all.add(sum_of(record.work.commands).total(), "test command");
-  const std::string text = labelled("tested", all.text(", "));
+  std::string text = labelled("tested", all.text(", "));
   if (record.raft_run_count == 0) return text;
   return text +
          labelled("", fmt::format("and {} of Raft alone, in {} % of the CPU time",

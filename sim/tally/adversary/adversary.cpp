@@ -53,6 +53,11 @@ bool Adversary::take(const Move& planned) {
   }
   if (planned.kind() > Move::RUN) {
     restrict(planned, node);
+    if (on_own_move) {
+      move_ = planned;
+      if (node != 0) move_.set_node(node);
+      on_own_move(position_, move_);
+    }
     return false;
   }
   move_ = planned;
@@ -63,7 +68,10 @@ bool Adversary::take(const Move& planned) {
     move_.set_sent_in(sent_in < position_ ? played_as_[sent_in - 1] : -1);
   }
   if (planned.kind() == Move::CHANGE && planned.voter().empty()) choose_members();
-  if (!arena_.allows(move_)) return false;
+  if (!arena_.allows(move_)) {
+    if (on_own_move) on_own_move(position_, planned);
+    return false;
+  }
   played_as_[position_ - 1] = arena_.move_count() + 1;
   return true;
 }

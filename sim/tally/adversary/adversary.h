@@ -8,6 +8,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -29,6 +30,9 @@ class Adversary {
   // Bit i - 1 stands for node i.
   uint32_t healed() const { return healed_; }
   bool is_excused() const { return is_excused_; }
+  // Called for each move of the plan that the arena never sees: for those that say what RUN may do,
+  // and for those that have no effect. `number` counts from 1.
+  std::function<void(size_t number, const Move& move)> on_own_move = nullptr;
 
  private:
   template <class Value>

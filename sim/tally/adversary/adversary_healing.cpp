@@ -12,7 +12,11 @@ namespace {
 constexpr int kHealingTimeoutsMax = 200;
 constexpr Duration kSlowestWaits = std::chrono::seconds(100);
 // Nodes that only keep each other busy would use up that time very slowly.
-constexpr int64_t kHealingStepsMax = 20'000;
+constexpr int64_t kStepsPerHeartbeatMax = 32;
+
+Duration healing_time(const Params& params) {
+  return kHealingTimeoutsMax * ms(params.raft().election_timeout_ms()) + kSlowestWaits;
+}
 
 }  // namespace
 
@@ -34,7 +38,8 @@ void Adversary::heal() {
     }
   }
   healed_at_ = arena_.now();
-  run_.steps_left = kHealingStepsMax;
+  run_.steps_left =
+      kStepsPerHeartbeatMax * (healing_time(spec_.params) / ms(spec_.params.raft().heartbeat_ms()));
 }
 
 bool Adversary::choose_healing_step() {
@@ -58,8 +63,7 @@ bool Adversary::choose_healing_step() {
     const Raft* raft = is_awake(id) ? &arena_.node(id).raft() : nullptr;
     if (raft != nullptr && raft->is_leader() && has_recovered(*raft)) return false;
   }
-  const Duration limit = kHealingTimeoutsMax * ms(spec_.params.raft().election_timeout_ms());
-  if (run_.steps_left-- > 0 && arena_.now() - healed_at_ < limit + kSlowestWaits) {
+  if (run_.steps_left-- > 0 && arena_.now() - healed_at_ < healing_time(spec_.params)) {
     return choose_step();
   }
   report_no_recovery();
@@ -100,8 +104,7 @@ void Adversary::report_no_recovery() {
     return lemmas_.excuse(excuse::kNoElectableLeader, "the healed nodes are no longer a quorum");
   }
   const std::string how_long =
-      fmt::format("within {} s and {} steps after healing", (arena_.now() - healed_at_) / ms(1000),
-                  kHealingStepsMax - std::max<int64_t>(run_.steps_left, 0));
+      fmt::format("within {} s after healing", (arena_.now() - healed_at_) / ms(1000));
   for (int64_t id = 1; id <= arena_.node_count(); ++id) {
     if (!is_awake(id) || !arena_.node(id).raft().is_leader()) continue;
     return lemmas_.violate(

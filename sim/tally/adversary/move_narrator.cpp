@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <span>
 
 #include "sim/tally/adversary/raft_words.h"
 
@@ -52,19 +53,21 @@ std::string move_text(const Move& move, const Flight* flight) {
   }
 }
 
-std::string state_text(const BareNode& node) {
-  if (node.is_up()) {
-    const Raft& raft = node.raft();
-    const bool has_changed = raft.members_index() != LogIndex(0);
-    return describe_state(raft) + (has_changed ? "; " + describe(raft.members()) : "");
-  }
+std::string disk_text(const BareNode::Disk& disk) {
   std::string terms;
-  for (const Entry& entry : node.disk.entries) terms += fmt::format(" {}", entry.term.value());
-  return fmt::format("n{} down, {}; {}{}", node.config.id.value(), describe(node.disk.hard_state),
-                     node.disk.base.index == LogIndex(0)
-                         ? ""
-                         : fmt::format("snapshot up to {}, ", node.disk.base.index.value()),
+  for (const Entry& entry : disk.entries) terms += fmt::format(" {}", entry.term.value());
+  const uint64_t base = disk.base.index.value();
+  return fmt::format("{}; {}{}", describe(disk.hard_state),
+                     base == 0 ? "" : fmt::format("snapshot up to {}, ", base),
                      terms.empty() ? "empty log" : "log of terms" + terms);
+}
+
+std::string state_text(const BareNode& node) {
+  if (!node.is_up())
+    return fmt::format("n{} down, {}", node.config.id.value(), disk_text(node.disk));
+  const Raft& raft = node.raft();
+  const bool has_changed = raft.members_index() != LogIndex(0);
+  return describe_state(raft) + (has_changed ? "; " + describe(raft.members()) : "");
 }
 
 Standing standing_of(const Raft& raft) {
@@ -110,6 +113,13 @@ void MoveNarrator::on_move(const Move& move, const Flight* flight) {
   if (Chronicle* chronicle = run_.narrator.chronicle(); chronicle && move.kind() >= Move::CRASH) {
     chronicle->record_line(now, who, move_text(move, flight));
   }
+  // A leader is told with the votes that have reached it, and not with all that were cast.
+  const auto* vote = flight != nullptr ? std::get_if<VoteReply>(flight->message.get()) : nullptr;
+  if (Chronicle* chronicle = run_.narrator.chronicle();
+      chronicle && vote && vote->granted && !vote->pre_vote) {
+    chronicle->record_note(now, static_cast<uint32_t>(flight->from - 1),
+                           {NoteKind::vote_granted, NodeId(who.number), vote->term.value()});
+  }
   if (!run_.narrator.is_enabled()) return;
   write(who, move_text(move, flight) + (move.batched() ? " (waits for its next step)" : ""),
         TraceLine::kPlain);
@@ -124,11 +134,22 @@ void MoveNarrator::on_move(const Move& move, const Flight* flight) {
                            .text = describe(*flight->message)});
 }
 
+void MoveNarrator::on_own_move(size_t number, const Move& move) {
+  const bool is_idle = move.kind() < Move::RUN;
+  if (is_idle) idle_moves_.push_back(number);
+  if (!run_.narrator.is_enabled()) return;
+  write({Who::kWorld},
+        fmt::format("move {}{}: {}", number, is_idle ? " has no effect" : "",
+                    move.ShortDebugString()),
+        TraceLine::kAside);
+}
+
 void MoveNarrator::on_step(const BareNode& node, const Output& output) {
   const uint64_t id = node.config.id.value();
   const auto host = static_cast<uint32_t>(id - 1);
   for (const Note& note : output.notes) {
-    if (Chronicle* chronicle = run_.narrator.chronicle()) {
+    if (Chronicle* chronicle = run_.narrator.chronicle();
+        chronicle && note.kind != NoteKind::vote_granted) {
       chronicle->record_note(run_.hosts.queue.now(), host, note);
     }
   }
@@ -137,7 +158,7 @@ void MoveNarrator::on_step(const BareNode& node, const Output& output) {
   const Who who = Who::node(id);
   for (const Note& note : output.notes) write(who, note_text(note), TraceLine::kDetail);
   const auto tell = [&](const char* verb, uint64_t to, const Message& message) {
-    write(who, fmt::format("{} n{}: {}", verb, to, describe(message)), TraceLine::kSent);
+    write(who, fmt::format("{} n{}: {}", verb, to, describe(message)), TraceLine::kAside);
   };
   for (const Envelope& one : output.send_now) tell("sends", one.to.value(), one.message);
   for (const auto& piece : output.snapshot_sends) tell("sends", piece.to.value(), piece.request);
@@ -182,10 +203,19 @@ void MoveNarrator::on_healing(const Arena& arena, uint32_t healed) {
 }
 
 void MoveNarrator::on_end(const Arena& arena) {
+  if (constexpr size_t kListedMax = 10; !idle_moves_.empty()) {
+    const std::span listed(idle_moves_.data(), std::min(idle_moves_.size(), kListedMax));
+    ++run_.result.remarks[fmt::format("no effect: move {}{}", fmt::join(listed, ", "),
+                                      idle_moves_.size() > kListedMax ? ", ..." : "")];
+  }
   if (!run_.narrator.is_enabled()) return;
   write({Who::kWorld}, "the nodes at the end:", TraceLine::kPlain);
   for (int64_t id = 1; id <= arena.node_count(); ++id) {
     write(Who::node(static_cast<uint64_t>(id)), state_text(arena.node(id)), TraceLine::kDetail);
+    if (!arena.node(id).is_up() || id != arena.last_node()) continue;
+    write(Who::node(static_cast<uint64_t>(id)),
+          fmt::format("n{} has on its disk: {}", id, disk_text(arena.node(id).disk)),
+          TraceLine::kDetail);
   }
 }
 
@@ -202,7 +232,7 @@ Outline outline_of_moves(const RunResult& result, const Story& story, size_t lin
   const uint64_t first = end - std::min<uint64_t>(end, line_count_max);
   Outline outline{{}, first == 0 && end == last ? "all steps:\n" : "the last steps:\n"};
   for (TraceLine& line : lines) {
-    if (line.kind == TraceLine::kSent && line.event != last) continue;
+    if (line.kind == TraceLine::kAside && line.event != last) continue;
     if (line.event == last || (line.event > first && line.event <= end)) {
       outline.lines.push_back(std::move(line));
       continue;

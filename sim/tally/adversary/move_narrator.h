@@ -17,6 +17,8 @@ class MoveNarrator final : public ArenaWatcher {
 
   void on_move(const Move& move, const Flight* flight) override;
   void on_step(const BareNode& node, const Output& output) override;
+  // See Adversary::on_own_move.
+  void on_own_move(size_t number, const Move& move);
   // Call this after each move.
   void record_states(const Arena& arena, uint32_t frozen);
   void on_healing(const Arena& arena, uint32_t healed);
@@ -27,6 +29,7 @@ class MoveNarrator final : public ArenaWatcher {
   void tell_state(const BareNode& node);
 
   const RunEnv& run_;
+  std::vector<size_t> idle_moves_;
   std::vector<std::string> states_;  // as last told
 };
 

@@ -1,19 +1,13 @@
 #include "sim/tally/adversary/raft_level.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <memory>
 #include <optional>
 
-#include "core/user_text.h"
-#include "sim/plan/chosen_oracles.h"
 #include "sim/plan/declared.h"
-#include "sim/plan/param_drawer.h"
-#include "sim/plan/planner.h"
 #include "sim/tally/adversary/adversary.h"
-#include "sim/tally/adversary/draw_moves.h"
 #include "sim/tally/adversary/move_narrator.h"
+#include "sim/tally/adversary/raft_level_planner.h"
 #include "sim/workload/workload.h"
 #include "sim/world/cluster.h"
 
@@ -32,7 +26,12 @@ class RaftLevelCluster final : public Cluster {
     if (run_.narrator.is_enabled() || run_.narrator.chronicle() != nullptr) narrator_.emplace(run_);
     arena_.emplace(run_.spec.seed, run_.spec.params, lemmas_, narrator_ ? &*narrator_ : nullptr);
     adversary_.emplace(run_.spec, *arena_, lemmas_);
-    if (narrator_) narrator_->record_states(*arena_, 0);
+    if (narrator_) {
+      adversary_->on_own_move = [this](size_t number, const Move& move) {
+        narrator_->on_own_move(number, move);
+      };
+      narrator_->record_states(*arena_, 0);
+    }
     after_event();
   }
 
@@ -110,138 +109,16 @@ class RaftLevelCluster final : public Cluster {
   bool has_counted_commits_ = false;
 };
 
-class RaftLevelPlanner final : public Planner, public ChosenOracles {
- public:
-  std::vector<Oracle> oracles() const override {
-    using enum Oracle;
-    return {kElectionSafety,
-            kMembers,
-            kLogMatching,
-            kLeaderCompleteness,
-            kLeaderAppendOnly,
-            kMonotone,
-            kDurability,
-            kBeliefs,
-            kDuties,
-            kStateMachineSafety,
-            kReads,
-            kLeadership,
-            kLogTime,
-            kLiveness,
-            kConvergence,
-            kCrash,
-            kCheck};
-  }
-
-  std::optional<std::string> adapt(const Subject& /*subject*/,
-                                   Scenario& /*built_in*/) const override {
-    return std::nullopt;
-  }
-  std::optional<std::string> misfit_of(const Subject& /*subject*/,
-                                       const Fault& /*fault*/) const override {
-    return std::nullopt;
-  }
-
-  void adjust(Params& params) const override {
-    params.set_level(Params::RAFT);
-    params.mutable_raft()->set_election_timeout_ms(1000);
-    params.mutable_raft()->set_heartbeat_ms(500);
-    params.mutable_clock()->set_rate_ppm_max(0);
-    params.mutable_workload()->set_clients(0);
-  }
-  Params draw(const Subject& /*subject*/, const Scenario& asked, uint64_t seed) const override {
-    Params params = calm();
-    if (!asked.swarm()) return params;
-    // The draws that depend on these two must fit what was asked for.
-    const Params& given = asked.params();
-    if (given.raft().has_election_timeout_ms()) {
-      params.mutable_raft()->set_election_timeout_ms(given.raft().election_timeout_ms());
-    }
-    draw_raft_params(seed, params);
-    if (given.has_nodes()) params.set_spares(std::min(params.spares(), given.nodes() - 1));
-    return params;
-  }
-  void override_with(const Subject& /*subject*/, const Scenario& asked, uint64_t /*seed*/,
-                     Params& params) const override {
-    params.MergeFrom(asked.params());
-    params.set_level(Params::RAFT);
-  }
-
-  std::vector<Fault> draw_faults(const Subject& /*subject*/, const Scenario& /*asked*/,
-                                 uint64_t /*seed*/, const Params& /*params*/) const override {
-    return {};
-  }
-  std::vector<Move> draw_moves(uint64_t seed, const Params& params) const override {
-    const int64_t phase_count = ParamDrawer(seed).between("phases", 5, 55);
-    std::vector<Move> moves;
-    moves.reserve(static_cast<size_t>(8 * phase_count));
-    for (int64_t phase = 0; phase < phase_count; ++phase) {
-      draw_phase(seed, static_cast<uint64_t>(phase), params, moves);
-    }
-    return moves;
-  }
-
-  std::string variation_error(const Scenario& /*varied*/) const override {
-    return "a scenario of the level 'raft' cannot be varied";
-  }
-  std::string error_in(const Subject& /*subject*/, const Params& params) const override {
-    if (params.nodes() <= kRaftLevelNodesMax) return {};
-    return fmt::format("nodes is {}, but the level 'raft' has at most {}", params.nodes(),
-                       kRaftLevelNodesMax);
-  }
-  PlanError error_in(const Subject& /*subject*/, const Fault& /*fault*/,
-                     const Params& /*params*/) const override {
-    return {"needs another level: the level 'raft' has moves in place of faults", "kind"};
-  }
-
-  PlanError move_error(const Move& move, const Params& params) const override {
-    constexpr int64_t kCountMax = 1'000'000;
-    if (!move.has_kind()) return {"needs the field kind (as in: kind: PROPOSE)", {}};
-    if (move.kind() < Move::RUN && move.kind() != Move::WAIT && !move.has_node() &&
-        !move.has_role()) {
-      return {"needs the field node or role", {}};
-    }
-    if (move.has_role() && move.role() != LEADER && move.role() != SUBJECT) {
-      return {"can only have the role LEADER or SUBJECT", "role"};
-    }
-    std::vector<int64_t> members(move.voter().begin(), move.voter().end());
-    members.insert(members.end(), move.learner().begin(), move.learner().end());
-    std::ranges::sort(members);
-    if (std::ranges::adjacent_find(members) != members.end())
-      return {"names a member twice", "voter"};
-    if (move.has_node()) members.push_back(move.node());
-    if (move.has_peer()) members.push_back(move.peer());
-    for (const int64_t node : members) {
-      if (node >= 1 && node <= params.nodes()) continue;
-      return {fmt::format("names node {}; the cluster has nodes 1 .. {}", node, params.nodes()),
-              {}};
-    }
-    if (move.count() < 0 || move.count() > kCountMax) {
-      return {fmt::format("needs a count within 0 .. {}", kCountMax), "count"};
-    }
-    if (move.pick() < 0) return {"has a pick below 0", "pick"};
-    if (move.has_sent_in() && move.sent_in() < 1)
-      return {"needs a sent_in of at least 1", "sent_in"};
-    if (move.kind() == Move::RUN && move.count() == 0) return {"needs a count of steps", {}};
-    if (move.has_until() && !parse_note_kind(move.until())) {
-      return {fmt::format("names the unknown note {} (core/note.h lists all notes)",
-                          excerpt(move.until())),
-              "until"};
-    }
-    return {};
-  }
-};
-
 }  // namespace
 
 Subject raft_level_subject() {
   Subject subject;
   subject.make_cluster = [](const RunEnv& run) { return std::make_unique<RaftLevelCluster>(run); };
   subject.requests.make_workload = built_in_requests().make_workload;
-  subject.planner = std::make_shared<RaftLevelPlanner>();
-  declare(subject, {"nodes", "spares", "event_count_max", "raft.election_timeout_ms",
-                    "raft.heartbeat_ms", "raft.append_entries", "raft.append_bytes",
-                    "raft.inflight_appends", "raft.deferral_us", "raft.lease_ms"});
+  subject.planner = make_raft_level_planner();
+  declare(subject,
+          {"nodes", "spares", "event_count_max", "raft.heartbeat_ms", "raft.append_entries",
+           "raft.append_bytes", "raft.inflight_appends", "raft.deferral_us", "raft.lease_ms"});
   for (size_t number = 0; number < static_cast<size_t>(NoteKind::snapshot_unreadable); ++number) {
     using enum NoteKind;
     const auto note = static_cast<NoteKind>(number);

@@ -90,7 +90,11 @@ std::string describe(const Members& members) {
   for (const Member& member : members.list()) {
     (member.votes ? voters : learners) += fmt::format(" {}", member.id.value());
   }
-  return fmt::format("{}voters{}{}{}", members.is_changing() ? "changing to " : "", voters,
+  std::string old;
+  for (const Member& member : members.previous()) {
+    if (member.votes) old += fmt::format(" {}", member.id.value());
+  }
+  return fmt::format("voters{}{}{}{}{}", voters, old.empty() ? "" : " and old voters", old,
                      learners.empty() ? "" : ", learners", learners);
 }
 

@@ -38,7 +38,7 @@ void RaftLemmas::check_disk_beliefs() {
 void RaftLemmas::check_first_commit() {
   const LogIndex index = committed_index();
   const Term term = step_.hard_state.term;
-  require(step_.led, kBeliefs, "a follower is the first to commit",
+  require(step_.led || raft_->is_leader(), kBeliefs, "a follower is the first to commit",
           "commits entry {}, which no leader has committed", index);
   require(committed_term(index) == term, kBeliefs, "a leader commits by counting an older entry",
           "commits entry {} of term {} in term {}, without an entry of its own term", index,

@@ -7,6 +7,7 @@
 #include <algorithm>
 
 #include "core/draw.h"
+#include "core/text.h"
 
 namespace tally::sim {
 namespace {
@@ -261,9 +262,12 @@ void RaftTheorems::check_elected(const Raft& raft) {
     if ((has_voted || has_abstained) && member.id != raft.id()) voters.push_back(member.id);
   }
   if (raft.members().has_quorum(voters)) return;
-  violate(Oracle::kElectionSafety, "a leader without the votes of a quorum",
-          mentioning("{} becomes the leader of term {} without a quorum (votes: {}, voters: {})",
-                     raft.id(), raft.term(), voters.size(), raft.members().voter_count()));
+  violate(
+      Oracle::kElectionSafety, "a leader without the votes of a quorum",
+      mentioning(
+          "{} becomes the leader of term {} with only {}, which {} no majority of the {}voters",
+          raft.id(), raft.term(), counted(voters.size(), "vote"), voters.size() == 1 ? "is" : "are",
+          raft.members().is_changing() ? "old and of the new " : ""));
 }
 
 // Checks a node when it first becomes leader in a term: no other node may lead this term, and the
