@@ -86,6 +86,15 @@ TEST(MemberLists, APeersReportCanAddMembersButNotOverrideOurLog) {
   EXPECT_TRUE(lists.find(NodeId(3)).empty());
 }
 
+TEST(MemberLists, TheStoredCopyCountsWhileTheLogIsLost) {
+  MemberLists lists;
+  lists.add_report(kNoNode, {LogIndex(5), {{.id = NodeId(2), .directory_id = 22}}});
+  EXPECT_TRUE(lists.contains(NodeId(2), 22));
+  lists.add_report(NodeId(2), {LogIndex(9), {{.id = NodeId(3), .directory_id = 33}}});
+  EXPECT_TRUE(lists.contains(NodeId(3), 33));
+  EXPECT_TRUE(lists.find(kNoNode).empty()) << "a short report is not padded";
+}
+
 TEST(Members, DuringAChangeBothQuorumsAreNeeded) {
   const Members joint = Members(members_of({1, 2, 3})).change_to(members_of({3, 4, 5}));
   EXPECT_TRUE(joint.is_changing());

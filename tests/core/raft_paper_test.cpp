@@ -1141,7 +1141,13 @@ TEST(RaftConfigError, NamesWhatDoesNotFit) {
   EXPECT_EQ(config_error(config), "");
   config.voters.push_back(NodeId(2));
   EXPECT_EQ(config_error(config), "node 2 is listed twice");
+  config.voters.back() = kNoNode;
+  EXPECT_TRUE(config_error(config).starts_with("0 is not a valid node id"));
   config.voters.pop_back();
+  EXPECT_EQ(config_error({.id = NodeId(3), .voters = config.voters}),
+            "node 3 is not among the voters");
+  EXPECT_EQ(config_error({.id = NodeId(1), .voters = {}, .heartbeat_interval = 0ms}),
+            "the heartbeat interval must be above 0");
   config.deferral = config.heartbeat_interval;
   EXPECT_EQ(config_error(config), "");
   config.deferral += 1us;
