@@ -1,7 +1,6 @@
 // Elections: how nodes ask for votes and grant them, and how a candidate becomes the leader (thesis
 // §3.4, §3.6.1, §4.2.3, §9.6).
 #include <algorithm>
-#include <span>
 
 #include "core/check.h"
 #include "core/raft/raft.h"
@@ -47,12 +46,11 @@ void Raft::wait_for_winner() {
 // election, but a restart makes a node forget that. One that keeps crashing would so be the first
 // to ask each time, and would win all elections without ever committing.
 bool Raft::has_had_its_turn(NodeId candidate) const {
-  if (now_ >= others_turn_ends_at_) return false;
-  // Only a minority waits. The nodes that were tried before these are the others now.
-  const size_t minority = tolerated_failures(std::max<size_t>(1, members().voter_count()));
-  const std::span waiting =
-      std::span(tried_candidates_).last(std::min(minority, tried_candidates_.size()));
-  return std::ranges::count(waiting, candidate) > 0;
+  const auto tried = std::ranges::find(tried_candidates_, candidate);
+  if (tried == tried_candidates_.end()) return false;
+  // They queue, oldest first. If all were let in at once, they would split the votes.
+  const auto earlier_count = tried - tried_candidates_.begin();
+  return now_ < others_turn_ends_at_ + earlier_count * election_patience() / 2;
 }
 
 // Call this for news of the election in which this node has voted, even if it has given up. A late

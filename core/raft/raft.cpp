@@ -21,6 +21,16 @@ constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
 // that disk, so without a limit, its backlog could grow forever.
 constexpr int kOutrunTimeouts = 5;
 
+// A restart makes a node forget how long elections take. One that crashes as a candidate each time
+// would always be the first to ask again, and its voters get no news by which to time the election.
+// So it guesses: the time doubles with each further term that has left no entry in its log.
+Duration election_time_after_restart(const Raft& raft) {
+  const uint64_t failed_count = raft.term() - raft.log().last_term();
+  if (raft.hard_state().voted_for != raft.id() || failed_count < 3) return {};
+  if (raft.members().list().empty() || raft.members().has_quorum({raft.id()})) return {};
+  return raft.config().election_timeout_min / 2 * (1 << std::min<uint64_t>(failed_count - 3, 16));
+}
+
 }  // namespace
 
 Members initial_members(const RaftConfig& config) {
@@ -124,7 +134,8 @@ Raft::Raft(const RaftConfig& config, HardState hard_state, Log log,
     members_history_.push_back({commit_index_, members});
   }
   for (LogIndex i = commit_index_ + 1; i <= log_.last_index(); ++i) adopt_members_from(log_.at(i));
-  reset_election_deadline();
+  election_time_ = election_time_after_restart(*this);
+  reset_election_deadline(election_patience());
 }
 
 void Raft::step(Time now, std::span<Input> inputs, Output& out) {

@@ -154,7 +154,9 @@ class MoveShrinker {
         [&](RunSpec& spec) { raft(spec)->set_append_bytes(usual.append_bytes()); },
         [&](RunSpec& spec) { raft(spec)->set_inflight_appends(usual.inflight_appends()); },
         [&](RunSpec& spec) { raft(spec)->set_deferral_us(usual.deferral_us()); },
-        [&](RunSpec& spec) { raft(spec)->set_lease_ms(usual.lease_ms()); }};
+        [&](RunSpec& spec) { raft(spec)->set_lease_ms(usual.lease_ms()); },
+        [&](RunSpec& spec) { raft(spec)->set_snapshot_piece_bytes(usual.snapshot_piece_bytes()); },
+        [&](RunSpec& spec) { *spec.params.mutable_network() = calm.network(); }};
     return shrinker_.accept_first(changes).has_value();
   }
 

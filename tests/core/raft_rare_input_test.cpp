@@ -98,6 +98,19 @@ TEST(RaftImpossibleAppend, IsRefusedAndItsSenderIgnored) {
   }
 }
 
+TEST(RaftRestart, OnlyACandidateWithRivalsWaitsLongerAfterFailedElections) {
+  const auto wait_of = [](uint64_t term, uint64_t vote, std::vector<NodeId> ids) {
+    const RaftConfig config{.id = NodeId(1), .voters = std::move(ids)};
+    return Raft(config, {Term(term), NodeId(vote)}, {}, {}, Time()).election_deadline() - Time();
+  };
+  const std::vector<NodeId> three = {NodeId(1), NodeId(2), NodeId(3)};
+  EXPECT_LT(wait_of(2, 1, three), 2s);
+  EXPECT_GE(wait_of(4, 1, three), 4s);
+  EXPECT_LT(wait_of(4000, 1, three), 60s);
+  EXPECT_LT(wait_of(4, 2, three), 2s);
+  EXPECT_LT(wait_of(4, 1, {NodeId(1)}), 2s);
+}
+
 TEST_F(RaftRareInput, AFullDiskTakesNoCommand) {
   step(StorageFull{true});
   Entry command = entry(2, 1);

@@ -224,6 +224,14 @@ TEST(RaftLevel, DamageSparesAQuorum) {
   EXPECT_EQ(result.excuses.at(std::string(excuse::kDamageSparesQuorum)), 1U);
 }
 
+TEST(RaftLevel, SlowLinksDelayEachMessageAfterHealing) {
+  const RunResult fast = run(spec_of("move { kind: HEAL }"));
+  const RunResult slow =
+      run(spec_of("params { network { latency_us_max: 200000 } } move { kind: HEAL }"));
+  EXPECT_TRUE(slow.is_ok());
+  EXPECT_GE(slow.first_leader_ms, fast.first_leader_ms + 4 * int64_t{190});
+}
+
 TEST(RaftLevel, AWrongScenarioIsRefusedWithItsCause) {
   const std::pair<const char*, const char*> cases[] = {
       {"move { node: 1 }", "move 1 needs the field kind"},

@@ -136,7 +136,7 @@ void Adversary::restrict(const Move& planned, int64_t node) {
 // runs.
 bool Adversary::choose_step() {
   std::vector<Flight>& flights = arena_.flights();
-  if (flights.size() > kFlightsMax) {
+  if (flights.size() > kFlightsMax && latency_ == Duration(0)) {
     flights.erase(flights.begin() + static_cast<ptrdiff_t>(pick(kFlightsMax / 2)));
   }
   std::array<std::pair<int64_t, Move::Kind>, 2 * kRaftLevelNodesMax> disk_work;
@@ -156,7 +156,10 @@ bool Adversary::choose_step() {
       flights.erase(flights.begin() + static_cast<ptrdiff_t>(i));
       continue;
     }
-    if (link != Move::HOLD && !flight.has_arrived_before && listens[flight.to]) ready_.push_back(i);
+    if (link != Move::HOLD && !flight.has_arrived_before && listens[flight.to] &&
+        flight.sent_at + latency_ <= arena_.now()) {
+      ready_.push_back(i);
+    }
     ++i;
   }
   move_.Clear();

@@ -3,13 +3,15 @@
 //
 // After the plan, it heals some quorum, loses all messages in flight, and lets these nodes run.
 // They must elect a leader and finish all that was begun. No new write comes, because a write often
-// hides a step that a node has forgotten.
+// hides a step that a node has forgotten. The links may stay slow, and the other nodes may then
+// keep running, and crash whenever they are about to lead.
 #pragma once
 
 #include <array>
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "sim/tally/adversary/arena.h"
@@ -29,6 +31,8 @@ class Adversary {
   bool is_healing() const { return healed_ != 0; }
   // Bit i - 1 stands for node i.
   uint32_t healed() const { return healed_; }
+  // What the nodes must put up with after healing, beyond silent peers, as words. May be empty.
+  std::string lasting_trouble() const;
   bool is_excused() const { return is_excused_; }
   // Called for each move of the plan that the arena never sees: for those that say what RUN may do,
   // and for those that have no effect. `number` counts from 1.
@@ -50,7 +54,9 @@ class Adversary {
 
   // ---- adversary_healing.cpp
   void heal();
+  bool is_healed(int64_t id) const { return (healed_ >> (id - 1) & 1) != 0; }
   bool choose_healing_step();
+  void wait_for_next_arrival();
   bool has_recovered(const Raft& leader) const;
   void report_no_recovery();
 
@@ -82,6 +88,9 @@ class Adversary {
 
   uint32_t healed_ = 0;
   VirtualTime healed_at_{};
+  Duration latency_{};  // of every message
+  // The role in which a node that is not healed crashes. Without one, these nodes are silent.
+  std::optional<Raft::Role> others_crash_as_;
   bool is_excused_ = false;
 };
 

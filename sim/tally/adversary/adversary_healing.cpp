@@ -3,19 +3,28 @@
 
 #include <algorithm>
 
+#include "sim/plan/param_drawer.h"
 #include "sim/tally/adversary/adversary.h"
 
 namespace tally::sim {
 namespace {
 
-// Nothing is slow or lost any more, but the nodes remember how slow things have been.
+// Nothing is lost any more, but the nodes remember how slow things have been.
 constexpr int kHealingTimeoutsMax = 200;
 constexpr Duration kSlowestWaits = std::chrono::seconds(100);
+// Enough for many elections, and for each node to begin the largest snapshot several times.
+constexpr int kHealingRoundTripsMax = 1000;
 // Nodes that only keep each other busy would use up that time very slowly.
 constexpr int64_t kStepsPerHeartbeatMax = 32;
 
+// Each move takes a millisecond anyway.
+Duration latency_of(const Params& params) {
+  return ms((params.network().latency_us_max() - 1) / 1000);
+}
+
 Duration healing_time(const Params& params) {
-  return kHealingTimeoutsMax * ms(params.raft().election_timeout_ms()) + kSlowestWaits;
+  return kHealingTimeoutsMax * ms(params.raft().election_timeout_ms()) + kSlowestWaits +
+         kHealingRoundTripsMax * 2 * latency_of(params);
 }
 
 }  // namespace
@@ -31,8 +40,13 @@ void Adversary::heal() {
   }
   links_ = {};
   holds_syncs_ = {};
+  latency_ = latency_of(spec_.params);
+  const int64_t style = ParamDrawer(spec_.seed).between("others_crash_as", 0, 2);
+  if (latency_ > Duration(0) && healed_ != all && style > 0) {
+    others_crash_as_ = style == 1 ? Raft::Role::kCandidate : Raft::Role::kLeader;
+  }
   for (int64_t id = 1; id <= arena_.node_count(); ++id) {
-    is_paused_[id] = (healed_ >> (id - 1) & 1) == 0;
+    is_paused_[id] = !is_healed(id) && !others_crash_as_;
     for (int64_t from = 1; is_paused_[id] && from <= arena_.node_count(); ++from) {
       links_[from][id] = Move::CUT;
     }
@@ -40,6 +54,12 @@ void Adversary::heal() {
   healed_at_ = arena_.now();
   run_.steps_left =
       kStepsPerHeartbeatMax * (healing_time(spec_.params) / ms(spec_.params.raft().heartbeat_ms()));
+}
+
+std::string Adversary::lasting_trouble() const {
+  if (latency_ == Duration(0)) return {};
+  return fmt::format("messages take {} ms{}", spec_.params.network().latency_us_max() / 1000,
+                     others_crash_as_ ? ", and the other nodes crash in each election" : "");
 }
 
 bool Adversary::choose_healing_step() {
@@ -53,21 +73,39 @@ bool Adversary::choose_healing_step() {
       move_.set_kind(node.is_up() ? Move::FREE : Move::START);
       return true;
     }
-    const auto leader = static_cast<int64_t>(node.raft().leader().value());
+    const Raft& raft = node.raft();
+    if (!is_healed(id) && (raft.is_leader() || raft.role() == others_crash_as_) &&
+        !node.is_writing()) {
+      move_.set_kind(Move::CRASH);
+      return true;
+    }
+    const auto leader = static_cast<int64_t>(raft.leader().value());
     if (node.output().must_test_leader && leader != 0 && is_awake(leader)) {
       move_.set_kind(Move::ANSWER);
       return true;
     }
   }
   for (int64_t id = 1; id <= arena_.node_count(); ++id) {
-    const Raft* raft = is_awake(id) ? &arena_.node(id).raft() : nullptr;
+    const Raft* raft = is_healed(id) ? &arena_.node(id).raft() : nullptr;
     if (raft != nullptr && raft->is_leader() && has_recovered(*raft)) return false;
   }
   if (run_.steps_left-- > 0 && arena_.now() - healed_at_ < healing_time(spec_.params)) {
-    return choose_step();
+    if (!choose_step()) return false;
+    if (move_.kind() == Move::TIMEOUT) wait_for_next_arrival();
+    return true;
   }
   report_no_recovery();
   return false;
+}
+
+// Replaces the move TIMEOUT if a message arrives before it.
+void Adversary::wait_for_next_arrival() {
+  if (arena_.flights().empty()) return;
+  const VirtualTime arrival = arena_.flights().front().sent_at + latency_;
+  if (arrival <= arena_.now() || arrival >= arena_.time_of(move_)) return;
+  move_.Clear();
+  move_.set_kind(Move::WAIT);
+  move_.set_count(std::chrono::ceil<std::chrono::milliseconds>(arrival - arena_.now()).count());
 }
 
 bool Adversary::has_recovered(const Raft& leader) const {
@@ -80,12 +118,12 @@ bool Adversary::has_recovered(const Raft& leader) const {
   // A forgotten vote may be with a voter that is not healed.
   const bool has_all_voters = std::ranges::all_of(members, [&](const Member& member) {
     return !member.votes ||
-           (is_awake(static_cast<int64_t>(member.id.value())) && arena_.is_present(member));
+           (is_healed(static_cast<int64_t>(member.id.value())) && arena_.is_present(member));
   });
   size_t forgetful_count = 0;
   const bool is_same = std::ranges::all_of(members, [&](const Member& member) {
     const auto id = static_cast<int64_t>(member.id.value());
-    if (!is_awake(id) || !arena_.is_present(member)) return true;
+    if (!is_healed(id) || !arena_.is_present(member)) return true;
     const Raft& raft = arena_.node(id).raft();
     forgetful_count += raft.votes_lost() ? 1 : 0;
     return raft.term() == leader.term() && raft.commit_index() == commit &&
@@ -106,7 +144,7 @@ void Adversary::report_no_recovery() {
   const std::string how_long =
       fmt::format("within {} s after healing", (arena_.now() - healed_at_) / ms(1000));
   for (int64_t id = 1; id <= arena_.node_count(); ++id) {
-    if (!is_awake(id) || !arena_.node(id).raft().is_leader()) continue;
+    if (!is_healed(id) || !arena_.node(id).raft().is_leader()) continue;
     return lemmas_.violate(
         Oracle::kConvergence, "the healed nodes do not reach the same state",
         mentioning("{} leads, but does not bring all healed members to the end of its log {}",

@@ -34,7 +34,10 @@ RaftConfig raft_config_of(const Params& params, int64_t id) {
 }  // namespace
 
 Arena::Arena(uint64_t seed, const Params& params, RaftLemmas& lemmas, ArenaWatcher* watcher)
-    : lemmas_(lemmas), watcher_(watcher), founders_(initial_members(raft_config_of(params, 1))) {
+    : lemmas_(lemmas),
+      watcher_(watcher),
+      founders_(initial_members(raft_config_of(params, 1))),
+      piece_bytes_(static_cast<uint64_t>(params.raft().snapshot_piece_bytes())) {
   seats_.reserve(static_cast<size_t>(params.nodes()));
   for (int64_t id = 1; id <= params.nodes(); ++id) {
     RaftConfig config = raft_config_of(params, id);
@@ -244,7 +247,8 @@ bool Arena::give_input(const Move& move, BareNode& node) {
     case Move::SYNC: node.finish_write(); break;
     case Move::SYNC_PART: node.add(PartlySynced{}); break;
     case Move::STORE: return node.store_snapshot();
-    case Move::SNAPSHOT: return node.take_snapshot(static_cast<uint64_t>(move.count()));
+    case Move::SNAPSHOT:
+      return node.take_snapshot(static_cast<uint64_t>(move.count()), piece_bytes_);
     case Move::PROPOSE: node.add(Propose{context, Bytes(fmt::to_string(context))}); break;
     case Move::READ: node.add(ReadRequest{context}); break;
     case Move::COMMITTED:

@@ -94,6 +94,7 @@ class Arena {
   RaftLemmas& lemmas_;
   ArenaWatcher* const watcher_;
   const Members founders_;
+  const uint64_t piece_bytes_;
   std::vector<Envelope> sent_;  // in this move
   std::vector<Seat> seats_;
   std::vector<Flight> flights_;

@@ -142,13 +142,16 @@ bool BareNode::store_snapshot() {
   return is_stored;
 }
 
-bool BareNode::take_snapshot(uint64_t kept_count) {
+bool BareNode::take_snapshot(uint64_t kept_count, uint64_t piece_bytes) {
   const LogIndex last = raft().commit_index();
   const LogIndex covered = disk.snapshot ? disk.snapshot->last.index : LogIndex(0);
   if (has_snapshot_to_store() || raft().durable_index() == LogIndex(0) || last <= covered) {
     return false;
   }
-  disk.snapshot = SnapshotId{raft().log().mark_at(last), 1 + last.value() % 3, 0};
+  const uint64_t bytes = (1 + last.value() % 3) << 16;
+  // Only some snapshots are the same on all nodes, so that a new leader can go on sending them.
+  const uint64_t hash = last.value() % 4 == 0 ? 0 : config.id.value();
+  disk.snapshot = SnapshotId{raft().log().mark_at(last), 1 + (bytes - 1) / piece_bytes, hash};
   const LogIndex base = std::min(last - std::min(kept_count, last.value()), raft().durable_index());
   add(SnapshotSaved{*disk.snapshot, std::max(base, raft().log().base_index())});
   return true;

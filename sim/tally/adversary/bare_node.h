@@ -54,7 +54,7 @@ class BareNode {
   void add(Input input);
   void finish_write();
   bool store_snapshot();
-  bool take_snapshot(uint64_t kept_count);
+  bool take_snapshot(uint64_t kept_count, uint64_t piece_bytes);
   // `on_output` may look at the whole output, before the node acts on it.
   void step(Time now, const std::function<void(const Output&)>& on_output);
 

@@ -205,10 +205,24 @@ void draw_raft_params(uint64_t seed, Params& params) {
   raft.set_inflight_appends(drawer.between("raft.inflight_appends", 1, 3));
   raft.set_lease_ms(drawer.chance("raft.lease_ms", 40) ? timeout_ms : 0);
   raft.set_deferral_us(drawer.chance("raft.deferral_us", 20) ? 100 * timeout_ms : 0);
+  if (!drawer.chance("has_slow_links", params.nodes() == 5 ? 30 : 8)) return;
+  params.mutable_network()->set_latency_us_max(
+      timeout_ms * drawer.one_of("network.latency_us_max", {150, 150, 600, 1500}));
+  if (drawer.chance("raft.snapshot_piece_bytes", 50)) raft.set_snapshot_piece_bytes(4096);
 }
 
 void draw_phase(uint64_t seed, uint64_t phase, const Params& params, std::vector<Move>& moves) {
   PhaseDrawer(seed, phase, params, moves).draw_all();
+}
+
+void draw_ending(uint64_t seed, const Params& params, std::vector<Move>& moves) {
+  if (!ParamDrawer(seed).chance("ending", params.network().latency_us_max() > 1000 ? 80 : 10))
+    return;
+  for (int64_t node = 1; node <= params.nodes(); ++node) {
+    Move& move = moves.emplace_back();
+    move.set_kind(Move::SNAPSHOT);
+    move.set_node(node);
+  }
 }
 
 }  // namespace tally::sim

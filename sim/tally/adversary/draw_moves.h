@@ -15,4 +15,7 @@ void draw_raft_params(uint64_t seed, Params& params);
 // run has, and `phase` chooses among them.
 void draw_phase(uint64_t seed, uint64_t phase, const Params& params, std::vector<Move>& moves);
 
+// Adds the last moves. They may remove the entries that a follower needs after healing.
+void draw_ending(uint64_t seed, const Params& params, std::vector<Move>& moves);
+
 }  // namespace tally::sim

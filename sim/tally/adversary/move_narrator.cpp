@@ -193,13 +193,14 @@ void MoveNarrator::record_states(const Arena& arena, uint32_t frozen) {
   }
 }
 
-void MoveNarrator::on_healing(const Arena& arena, uint32_t healed) {
+void MoveNarrator::on_healing(const Arena& arena, uint32_t healed, const std::string& trouble) {
   std::string names;
   for (int64_t id = 1; id <= arena.node_count(); ++id) {
     if ((healed >> (id - 1) & 1) != 0) add_to_list(names, ", ", fmt::format("n{}", id));
   }
   run_.narrator.write_main_line(run_.hosts.queue.now(), {Who::kPhase},
-                                "heals " + names + ", and loses all messages in flight");
+                                "heals " + names + ", and loses all messages in flight" +
+                                    (trouble.empty() ? "" : "; from now on, " + trouble));
 }
 
 void MoveNarrator::on_end(const Arena& arena) {

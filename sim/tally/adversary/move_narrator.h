@@ -21,7 +21,7 @@ class MoveNarrator final : public ArenaWatcher {
   void on_own_move(size_t number, const Move& move);
   // Call this after each move.
   void record_states(const Arena& arena, uint32_t frozen);
-  void on_healing(const Arena& arena, uint32_t healed);
+  void on_healing(const Arena& arena, uint32_t healed, const std::string& trouble);
   void on_end(const Arena& arena);
 
  private:

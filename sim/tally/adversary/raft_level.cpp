@@ -42,7 +42,8 @@ class RaftLevelCluster final : public Cluster {
     if (adversary_->is_healing() && !was_healing) {
       fill_counts();
       planned_count_ = arena_->move_count();
-      if (narrator_) narrator_->on_healing(*arena_, adversary_->healed());
+      if (narrator_)
+        narrator_->on_healing(*arena_, adversary_->healed(), adversary_->lasting_trouble());
     }
     is_over_ = move_ == nullptr;
     if (!is_over_) run_.hosts.queue.push(arena_->time_of(*move_), EventKind::kPhase, 0);
@@ -118,7 +119,8 @@ Subject raft_level_subject() {
   subject.planner = make_raft_level_planner();
   declare(subject,
           {"nodes", "spares", "event_count_max", "raft.heartbeat_ms", "raft.append_entries",
-           "raft.append_bytes", "raft.inflight_appends", "raft.deferral_us", "raft.lease_ms"});
+           "raft.append_bytes", "raft.inflight_appends", "raft.deferral_us", "raft.lease_ms",
+           "raft.snapshot_piece_bytes", "network.latency_us_max"});
   for (size_t number = 0; number < static_cast<size_t>(NoteKind::snapshot_unreadable); ++number) {
     using enum NoteKind;
     const auto note = static_cast<NoteKind>(number);

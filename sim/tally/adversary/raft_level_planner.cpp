@@ -107,6 +107,7 @@ class RaftLevelPlanner final : public Planner, public ChosenOracles {
     for (int64_t phase = 0; phase < phase_count; ++phase) {
       draw_phase(seed, static_cast<uint64_t>(phase), params, moves);
     }
+    draw_ending(seed, params, moves);
     return moves;
   }
 
