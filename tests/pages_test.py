@@ -171,7 +171,8 @@ def unknown_words(page):
     for line in "".join(blocks(page.read_text("utf-8"), "sh")).replace("\\\n", "").splitlines():
         words = shlex.split(line, comments=True)
         if words[:1] == ["./dev"]:
-            if words[1] != "help" and f"\n  {words[1]} " not in help_text("./dev", "help"):
+            listed = rf"\n  (\w+, )*{re.escape(words[1])}[ ,\n]"
+            if words[1] != "help" and not re.search(listed, help_text("./dev", "help")):
                 yield f"./dev has no verb {words[1]}"
         elif words and (program := pathlib.Path(words[0]).name) in (
                 "tallyd", "tallyctl", "tallysim"):

@@ -82,8 +82,8 @@ def with_todays_seed(commands, directory):
     """Returns the commands with the seed that their sweep finds."""
     sweep = next(i for i, command in enumerate(commands) if command.startswith("./dev sweep"))
     found = outputs_in(directory.with_suffix(".sweep"), commands[:sweep + 1])[-1]
-    seed = re.search(r"FAIL  seed (\d+): .*\(leader completeness\)", found)
-    assert seed, f"the page tells of leader completeness; change it or its --seeds:\n{found}"
+    seed = re.search(r"FAIL  seed (\d+): .*votes for an older log", found)
+    assert seed, f"the page tells of a wrong vote; change it or its --seeds:\n{found}"
     return [re.sub(r"--seed \d+", f"--seed {seed[1]}", command) for command in commands]
 
 
@@ -99,7 +99,7 @@ def up_to_date(page, directory):
 def check_the_kept_scenario_catches_the_bug(directory):
     done = subprocess.run([WITH_BUG, "run", "--scenario", "lost-entry"], cwd=directory, text=True,
                           capture_output=True, check=False)
-    assert done.returncode == 1 and "leader completeness" in done.stdout, done
+    assert done.returncode == 1 and "votes for an older log" in done.stdout, done
 
 
 def test_the_pages_quote_their_cluster_files():
