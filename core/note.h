@@ -29,7 +29,7 @@
     "pre-vote for n{p} refused: it asks for term {a}, but this node is already in term {b}")       \
   X(pre_vote_refused_voting, "pre-vote for n{p} refused in term {a}: too soon after a vote")       \
   X(leader_doubted, "n{p} leads, but answers no requests: asks for pre-votes")                     \
-  X(became_candidate, "has pre-votes from a quorum: campaigns in term {a}")                        \
+  X(became_candidate, "campaigns in term {a}")                                                     \
   X(vote_granted, "vote for n{p} granted in term {a}")                                             \
   X(vote_granted_again, "vote for n{p} in term {a} repeated")                                      \
   X(vote_refused_log_behind,                                                                       \

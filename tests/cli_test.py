@@ -63,7 +63,7 @@ SWEEP_FIELDS = {
     "seeds": NUMBER, "ok": NUMBER, "violations": NUMBER, "vacuous": NUMBER, "undecided": NUMBER,
     "events": NUMBER, "wall_ns": NUMBER, "cpu_ns": NUMBER, "seen": OBJECT, "never_seen": LIST,
     "events_median": NUMBER, "swept": OBJECT, "coincided": OBJECT, "excused": OBJECT,
-    "answers": NUMBER, "answers_judged": NUMBER,
+    "answers": NUMBER, "answers_judged": NUMBER, "raft_runs": NUMBER, "raft_cpu_ns": NUMBER,
     "unsupported": NUMBER, "remarks": OBJECT, "activity": LIST, "properties": LIST, "digest": TEXT,
     "interrupted": bool, "required": LIST, "stories": LIST, "checkers": LIST,
     "known": OBJECT, "shortfalls": LIST, "work": OBJECT,
@@ -510,6 +510,13 @@ class CliTest(unittest.TestCase):
         self.assertFalse(set(value["seen"]) & set(value["never_seen"]))
         for name in ("fault_crash", "fault_write_lost", "fault_write_torn", "fault_name_lost"):
             self.assertIn(name, set(value["seen"]) | set(value["never_seen"]))
+
+    def test_only_a_default_sweep_adds_runs_of_raft_alone(self):
+        default = Ran("sweep", "--seeds", "1..3", "--json").json()
+        self.assertEqual((default["seeds"], default["raft_runs"]), (3, 36))
+        self.assertLess(default["raft_cpu_ns"], default["cpu_ns"])
+        chosen = Ran("sweep", "--seeds", "1..3", "--level", "node", "--json").json()
+        self.assertEqual(chosen["raft_runs"], 0)
 
     def test_sweep_totals_do_not_depend_on_the_number_of_jobs(self):
         one, three = (Ran("sweep", "--seeds", "1..4", "--jobs", jobs, "--json", *SMALL).json()

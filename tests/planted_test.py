@@ -13,7 +13,7 @@ from testing import BIN, TOP
 
 BUG = "commit-prior-term"
 NO_BUILD = """need() { :; }; build() { echo "$2" >>"$top/built"; }\n"""
-CAUGHT = "a leader lacks a committed entry"
+CAUGHT = "a leader commits by counting an older entry"
 
 
 class Planted(unittest.TestCase):

@@ -505,6 +505,7 @@ class Raft {
   LogIndex verified_index() const { return verified_index_; }
   uint64_t repair_id() const { return repair_id_; }
   Time election_deadline() const { return election_deadline_; }
+  Time leases_end_at() const { return leases_end_at_; }
   const std::vector<NodeId>& votes() const { return votes_; }
   const std::vector<NodeId>& pre_votes() const { return pre_votes_; }
   const std::optional<Leadership>& leadership() const { return leadership_; }

@@ -499,7 +499,7 @@ VirtualTime violation_time(const RunResult& result) {
 Outline outline_of(const Subject& subject, const RunResult& result, const Story& story,
                    size_t line_count_max) {
   Outline outline;
-  if (!result.violation) {
+  if (!result.violation && !subject.outlines_passing_runs) {
     outline.lines = story.lines();
     std::erase_if(outline.lines, [](const TraceLine& line) { return !is_key_event({}, line); });
     return outline;

@@ -109,6 +109,7 @@ struct Subject {
 
   void (*shrink_steps)(Shrinker&) = nullptr;       // see sim/shrink/shrinker.h
   Duration shrink_time = std::chrono::minutes(1);  // unless the user gives another
+  bool outlines_passing_runs = false;  // with `outline`, which otherwise gets only violations
   // See outline_of() in sim/explain/explain.h.
   Outline (*outline)(const RunResult&, const Story&, size_t line_count_max) = nullptr;
   DebuggerExit (*debug)(const DebuggedRun&) = nullptr;  // null: gdb can run the simulator itself

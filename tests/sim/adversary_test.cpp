@@ -204,6 +204,9 @@ TEST(RaftLevel, ARunNamesTheMovesThatHadNoEffect) {
       spec_of("move { kind: HEAL } move { kind: START node: 1 } move { kind: READ node: 1 }");
   spec.keeps_chronicle = true;
   EXPECT_TRUE(run(spec).remarks.contains("no effect: move 2"));
+  spec = spec_of("move { kind: RUN count: 2 until: 'committed' }");
+  spec.keeps_chronicle = true;
+  EXPECT_TRUE(run(spec).remarks.contains("ended before its note: move 1"));
 }
 
 TEST(RaftLevel, OnlyHighSeedsChooseIt) {

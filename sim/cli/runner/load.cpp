@@ -341,7 +341,7 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
         corrected_line(loaded.subject, loaded.scenario, seed, assignments, culprit));
   }
   for (const std::string& path :
-       ignored_parameters(loaded.subject, loaded.scenario.params(), spec.params)) {
+       ignored_parameters(spec.subject, loaded.scenario.params(), spec.params)) {
     fmt::print(stderr, "{}: warning: the parameter {} means nothing in this run\n", program_name(),
                path);
   }

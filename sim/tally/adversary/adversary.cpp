@@ -25,6 +25,7 @@ const Move* Adversary::next() {
     const bool has_ended =
         run_.until && arena_.note_counts()[static_cast<size_t>(*run_.until)] > run_.count_before;
     if (!has_ended && run_.steps_left-- > 0 && choose_step()) return &move_;
+    if (run_.until && !has_ended && on_own_move) on_own_move(position_, spec_.moves[position_ - 1]);
     run_ = {};
     if (position_ == spec_.moves.size()) {
       heal();
@@ -186,7 +187,9 @@ bool Adversary::choose_step() {
 // Names the message so that the move still finds it when shrinking has removed other moves.
 void Adversary::choose_message(size_t position) {
   const Flight& flight = arena_.flights()[position];
-  move_.set_kind(chance(run_.copy_percent) ? Move::DELIVER_COPY : Move::DELIVER);
+  // A request to take over is so rare that its copy would hardly ever arrive in a later term.
+  const bool stays = flight.type == TIMEOUT_NOW ? pick(2) == 1 : chance(run_.copy_percent);
+  move_.set_kind(stays ? Move::DELIVER_COPY : Move::DELIVER);
   move_.set_node(flight.to);
   move_.set_peer(flight.from);
   move_.set_message(flight.type);

@@ -33,9 +33,10 @@ class Adversary {
   uint32_t healed() const { return healed_; }
   // What the nodes must put up with after healing, beyond silent peers, as words. May be empty.
   std::string lasting_trouble() const;
+  uint32_t frozen() const { return is_healing() && !others_crash_as_ ? ~healed_ : 0; }
   bool is_excused() const { return is_excused_; }
   // Called for each move of the plan that the arena never sees: for those that say what RUN may do,
-  // and for those that have no effect. `number` counts from 1.
+  // for those that have no effect, and for a RUN that misses its note. `number` counts from 1.
   std::function<void(size_t number, const Move& move)> on_own_move = nullptr;
 
  private:

@@ -279,7 +279,9 @@ void Arena::step(Seat& seat) {
     const bool is_false = note.kind == NoteKind::follower_lost_entries &&
                           seats_[note.peer.value() - 1].lost_index == LogIndex(0);
     if (!is_impossible(note.kind) && !is_false) continue;
-    lemmas_.violate(Oracle::kCheck, kNoteNames[static_cast<size_t>(note.kind)],
+    lemmas_.violate(Oracle::kBeliefs,
+                    is_false ? "a leader sees a loss that has not happened"
+                             : "a node takes a true message for a forged one",
                     fmt::format("n{} reports: {}", last_node_, note_text(note)));
   }
 }

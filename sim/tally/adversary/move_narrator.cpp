@@ -137,10 +137,11 @@ void MoveNarrator::on_move(const Move& move, const Flight* flight) {
 void MoveNarrator::on_own_move(size_t number, const Move& move) {
   const bool is_idle = move.kind() < Move::RUN;
   if (is_idle) idle_moves_.push_back(number);
+  const bool is_run = move.kind() == Move::RUN;
+  if (is_run) cut_runs_.push_back(number);
   if (!run_.narrator.is_enabled()) return;
-  write({Who::kWorld},
-        fmt::format("move {}{}: {}", number, is_idle ? " has no effect" : "",
-                    move.ShortDebugString()),
+  const char* outcome = is_idle ? " has no effect" : is_run ? " ends without its note" : "";
+  write({Who::kWorld}, fmt::format("move {}{}: {}", number, outcome, move.ShortDebugString()),
         TraceLine::kAside);
 }
 
@@ -204,11 +205,15 @@ void MoveNarrator::on_healing(const Arena& arena, uint32_t healed, const std::st
 }
 
 void MoveNarrator::on_end(const Arena& arena) {
-  if (constexpr size_t kListedMax = 10; !idle_moves_.empty()) {
-    const std::span listed(idle_moves_.data(), std::min(idle_moves_.size(), kListedMax));
-    ++run_.result.remarks[fmt::format("no effect: move {}{}", fmt::join(listed, ", "),
-                                      idle_moves_.size() > kListedMax ? ", ..." : "")];
-  }
+  const auto remark = [&](const char* what, const std::vector<size_t>& numbers) {
+    constexpr size_t kListedMax = 10;
+    if (numbers.empty()) return;
+    const std::span listed(numbers.data(), std::min(numbers.size(), kListedMax));
+    ++run_.result.remarks[fmt::format("{}: move {}{}", what, fmt::join(listed, ", "),
+                                      numbers.size() > kListedMax ? ", ..." : "")];
+  };
+  remark("no effect", idle_moves_);
+  remark("ended before its note", cut_runs_);
   if (!run_.narrator.is_enabled()) return;
   write({Who::kWorld}, "the nodes at the end:", TraceLine::kPlain);
   for (int64_t id = 1; id <= arena.node_count(); ++id) {

@@ -30,6 +30,7 @@ class MoveNarrator final : public ArenaWatcher {
 
   const RunEnv& run_;
   std::vector<size_t> idle_moves_;
+  std::vector<size_t> cut_runs_;     // that have ended before their note
   std::vector<std::string> states_;  // as last told
 };
 

@@ -66,7 +66,7 @@ class RaftLevelCluster final : public Cluster {
       digest.fold(*flights[i - 1].message);
     }
     if (narrator_) {
-      narrator_->record_states(*arena_, adversary_->is_healing() ? ~adversary_->healed() : 0);
+      narrator_->record_states(*arena_, adversary_->frozen());
     }
   }
 
@@ -129,6 +129,7 @@ Subject raft_level_subject() {
     if (std::ranges::count(kOfNode, note) == 0) subject.notes.push_back(note);
   }
   subject.outline = outline_of_moves;
+  subject.outlines_passing_runs = true;
   return subject;
 }
 

@@ -33,6 +33,21 @@ void RaftLemmas::check_disk_beliefs() {
           "believes that its term {} and its vote are on its disk", believed.term);
 }
 
+// leases_end_at: what if this node were elected now? It would wait for each lease that has come
+// with entries, unless the leader of that term or a later one has asked it to take over.
+void RaftLemmas::check_known_leases() {
+  const Raft& raft = *raft_;
+  Process& own = process();
+  if (step_.lease > Duration(0) && step_.lease_term == raft.term() && !step_.was_postponed) {
+    own.leases_end_at = std::max(own.leases_end_at, step_.now + step_.lease);
+    own.lease_term = step_.lease_term;
+  }
+  if (step_.handed_over_term >= own.lease_term) own.leases_end_at = Time::min();
+  require(own.leases_end_at <= std::max(raft.leases_end_at(), step_.now), kBeliefs,
+          "a node forgets a lease", "would not wait for the lease of the leader of term {}",
+          own.lease_term);
+}
+
 // commit_index: only a leader is the first to commit. It counts replicas only for an entry of its
 // own term (§3.6.2), and only those that a quorum has acknowledged to it in this term.
 void RaftLemmas::check_first_commit() {
@@ -183,7 +198,7 @@ void RaftLemmas::check_leader_beliefs(const Output& output) {
 void RaftLemmas::check_progress(const Progress& progress) {
   const Raft& raft = *raft_;
   const Peer& heard = peer(progress.id);
-  // match_index: the follower has acknowledged it in this term, and after its last damage.
+  // match_index: the follower has acknowledged it in this term, after its last damage or removal.
   require(progress.match_index <= heard.match, kBeliefs, "a match index was never acknowledged",
           "believes that {} has entry {}, but it has only acknowledged entry {}", progress.id,
           progress.match_index, heard.match);

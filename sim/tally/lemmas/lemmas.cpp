@@ -62,7 +62,9 @@ void RaftLemmas::before_raft_step(const Raft& raft, Time now, std::span<const In
            .input_count = inputs.size(),
            .only_input = {},
            .offered = {},
-           .heard_term = {}};
+           .heard_term = {},
+           .lease_term = {},
+           .handed_over_term = {}};
   for (const Input& input : inputs) {
     if (const auto* received = std::get_if<Received>(&input)) {
       hear(*received);
@@ -121,8 +123,12 @@ void RaftLemmas::hear(const Received& received) {
     }
     return true;
   };
-  const auto hear_request = [&](const auto& request) {
+  const auto hear_request = [&](const auto& request, bool brings_entries) {
     if (request.term < step_.heard_term || request.term < heard.term) return;
+    if (brings_entries) {
+      step_.lease = request.lease;
+      step_.lease_term = request.term;
+    }
     if (request.term > std::exchange(heard.asked_term, request.term)) {
       heard.asked_round = 0;
       heard.asked_at = Time::min();
@@ -144,14 +150,16 @@ void RaftLemmas::hear(const Received& received) {
   } else if (const auto* piece_answer = std::get_if<SnapshotReply>(&received.message)) {
     hear_stamp(*piece_answer, piece_answer->round > 0);
   } else if (const auto* append = std::get_if<AppendRequest>(&received.message)) {
-    hear_request(*append);
+    hear_request(*append, !append->entries.empty());
     const bool is_for_repair = raft.is_repairing() && append->repair == raft.repair_id();
     if (is_for_repair && append->term == heard.asked_term &&
         std::ranges::count(heard.repair_indexes, append->repair_index) == 0) {
       heard.repair_indexes.push_back(append->repair_index);
     }
   } else if (const auto* piece = std::get_if<SnapshotRequest>(&received.message)) {
-    hear_request(*piece);
+    hear_request(*piece, true);
+  } else if (const auto* handover = std::get_if<TimeoutNow>(&received.message)) {
+    step_.handed_over_term = std::max(step_.handed_over_term, handover->term);
   }
 }
 
@@ -242,6 +250,7 @@ void RaftLemmas::after_raft_step(const Raft& raft, const Output& output) {
   }
   record_output(output);
   check_disk_beliefs();
+  check_known_leases();
   if (raft.is_leader()) {
     check_leader_beliefs(output);
   } else {
@@ -260,7 +269,10 @@ void RaftLemmas::record_output(const Output& output) {
                             step_.now);
     for (size_t host = 0; output.persist.first_index != LogIndex(0) && host < nodes_.size();
          ++host) {
-      if (raft.members().find(NodeId(host + 1)) == nullptr) said.peers[host] = {};
+      if (raft.members().find(NodeId(host + 1)) != nullptr) continue;
+      // The next node with this id may have another disk.
+      said.peers[host] = {};
+      said.peers[host].damage_heard_at = step_.now;
     }
   }
   const auto* append = only_message<AppendRequest>();

@@ -102,6 +102,9 @@ class RaftLemmas : public RaftTheorems {
     // It has refused a candidate for its log alone, and has neither campaigned nor found a leader.
     bool blocks_election = false;
     bool has_repaired = false;  // its log has reached the index of its repair
+    // The leases that have come with entries or snapshots, and the newest term of their leaders.
+    Time leases_end_at = Time::min();
+    Term lease_term;
 
     bool awaits_reset() const { return synced_number < reset_number; }
   };
@@ -129,6 +132,10 @@ class RaftLemmas : public RaftTheorems {
     EntryMark offered;
     // The newest term in any of its messages, apart from requests for votes.
     Term heard_term;
+    // The lease that has come with entries or a snapshot of `lease_term`.
+    Duration lease{};
+    Term lease_term;
+    Term handed_over_term;  // the newest in a TimeoutNow
   };
 
   // Reports a violation unless the rule `holds`. The text begins with the name of the node.
@@ -174,6 +181,7 @@ class RaftLemmas : public RaftTheorems {
 
   // ---- beliefs.cpp
   void check_disk_beliefs();
+  void check_known_leases();
   void check_follower_beliefs();
   void check_removal(LogIndex index, Term term, bool follows_snapshot);
   void check_vote();
