@@ -274,6 +274,9 @@ void RaftLemmas::record_output(const Output& output) {
       said.peers[host] = {};
       said.peers[host].damage_heard_at = step_.now;
     }
+  } else if (raft.role() == Raft::Role::kCandidate) {
+    // It has not won in this step, and so keeps none of the answers.
+    std::ranges::fill(said.peers, Peer{});
   }
   const auto* append = only_message<AppendRequest>();
   if (raft.leader() == kNoNode) {
