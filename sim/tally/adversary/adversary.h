@@ -41,7 +41,11 @@ class Adversary {
 
  private:
   template <class Value>
-  using ByNode = std::array<Value, kRaftLevelNodesMax + 1>;
+  struct ByNode {
+    Value& operator[](int64_t id) { return values[static_cast<size_t>(id)]; }
+    const Value& operator[](int64_t id) const { return values[static_cast<size_t>(id)]; }
+    std::array<Value, kRaftLevelNodesMax + 1> values;
+  };
 
   bool take(const Move& planned);
   int64_t node_of(const Move& planned) const;
