@@ -191,7 +191,8 @@ TEST(RaftLevel, TheKeptScenariosPass) {
     ASSERT_EQ(parse_scenario(text.str(), file.path().string(), scenario), "");
     if (scenario.move().empty()) continue;
     ++count;
-    World world(spec_of(text.str(), scenario.has_seed() ? scenario.seed() : 1));
+    World world(
+        spec_of(text.str(), scenario.has_seed() ? static_cast<uint64_t>(scenario.seed()) : 1));
     RunResult result = run_to_verdict(world);
     apply_expectations(scenario, result);
     EXPECT_TRUE(result.is_ok()) << file.path() << ": " << fingerprint(result);
