@@ -46,11 +46,18 @@ void Raft::wait_for_winner() {
 // election, but a restart makes a node forget that. One that keeps crashing would so be the first
 // to ask each time, and would win all elections without ever committing.
 bool Raft::has_had_its_turn(NodeId candidate) const {
-  const auto tried = std::ranges::find(tried_candidates_, candidate);
-  if (tried == tried_candidates_.end()) return false;
+  if (members().list().empty()) return false;
+  // Only the newest candidates wait, as many as a quorum can do without. The rest are the others.
+  const auto end = tried_candidates_.end();
+  const auto leaves_quorum = [&](auto first) {
+    return members().quorum_value<bool>(
+        [&](NodeId id) { return std::find(first, end, id) == end; });
+  };
+  auto waiting = tried_candidates_.begin();
+  while (!leaves_quorum(waiting)) ++waiting;
   // They queue, oldest first. If all were let in at once, they would split the votes.
-  const auto earlier_count = tried - tried_candidates_.begin();
-  return now_ < others_turn_ends_at_ + earlier_count * election_patience() / 2;
+  const auto found = std::find(waiting, end, candidate);
+  return found != end && now_ < others_turn_ends_at_ + (found - waiting) * election_patience() / 2;
 }
 
 // Call this for news of the election in which this node has voted, even if it has given up. A late
