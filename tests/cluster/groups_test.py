@@ -125,8 +125,8 @@ def test_a_new_node_can_correct_what_it_was_told_to_store():
         cluster.start(2)
         cluster.groups = "counter,other=records"
         cluster.start(3)
-        # The node exits with the first text if its peers are up before it. Otherwise it runs on, and
-        # its log may leave that line out among the many of a start. The second text recurs.
+        # The node exits with the first text if its peers are up before it. Otherwise it runs on,
+        # and its log may leave that line out among the many of a start. The second text recurs.
         texts = "its group 'other' does not store records", "the group stores records on this node"
         wait_for(lambda: any(text in cluster.log(3) for text in texts), "a refusal")
         cluster.kill(3)
