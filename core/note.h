@@ -28,7 +28,7 @@
   X(pre_vote_refused_stale_term,                                                                   \
     "pre-vote for n{p} refused: it asks for term {a}, but this node is already in term {b}")       \
   X(pre_vote_refused_voting, "pre-vote for n{p} refused in term {a}: too soon after a vote")       \
-  X(leader_doubted, "n{p} leads, but answers no requests: asks for pre-votes")                     \
+  X(leader_doubted, "n{p} leads, but does not serve: asks for pre-votes")                          \
   X(became_candidate, "campaigns in term {a}")                                                     \
   X(vote_granted, "vote for n{p} granted in term {a}")                                             \
   X(vote_granted_again, "vote for n{p} in term {a} repeated")                                      \

@@ -22,8 +22,10 @@ constexpr int kDummyReadTimeouts = 10;
 // are down.
 constexpr int kNoMajorityTimeouts = 5;
 
-// The request that tests the link to the leader is too large even for a jumbo frame.
-constexpr size_t kTestBytes = 10'000;
+// The largest request that tests the link to the leader is too large even for a jumbo frame.
+constexpr size_t kTestBytesMax = 10'000;
+// About what a request takes beside its command or query.
+constexpr size_t kRequestBytes = 48;
 
 // Only the context of reads has this bit. So an answer shows whether it is for a read index, even
 // after this node has given up on the request.
@@ -300,9 +302,12 @@ void Requests::propose_commands() {
 void Requests::forward(Endpoint client, ClientRequest&& request) {
   const NodeId leader = node_.raft->leader();
   node_.note(NoteKind::request_forwarded, leader);
+  size_t bytes = kRequestBytes;
+  if (const Bytes* command = command_in(request)) bytes += command->size();
+  if (const auto* read = std::get_if<QueryRequest>(&request.operation)) bytes += read->query.size();
   forwards_.push_back({next_context_, client, request.request_id,
                        node_.now + node_.config.request_timeout,
-                       is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown});
+                       is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown, bytes});
   node_.inputs.emplace_back(Forwarded{});
   request.request_id = next_context_++;
   request.forwarded = true;
@@ -311,9 +316,14 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
 
 // The test is a query, because leaders of all releases answer one at once if they have applied the
 // entry that it names. A refusal is as good as any other answer.
+//
+// It is as large as the requests that wait. A smaller one might pass where they do not, and a
+// larger one might jam a link that loses only large packets.
 void Requests::test_leader() {
+  size_t bytes = node_.raft->proves_links() ? kTestBytesMax : 1;
+  for (const Forward& forward : forwards_) bytes += forward.bytes;
   const LogIndex applied = node_.state.applied_index();
-  QueryRequest test{.query = std::string(kTestBytes, '\0'),
+  QueryRequest test{.query = std::string(std::min(bytes, kTestBytesMax), '\0'),
                     .at_least = {term_of(applied), applied}};
   node_.send(endpoint_of(node_.raft->leader()),
              ClientRequest{.forwarded = true, .operation = std::move(test)});

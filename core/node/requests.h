@@ -144,6 +144,7 @@ class Requests {
     uint64_t request_id;
     Time deadline;
     Outcome outcome_without_answer;  // a read changes nothing, so only a write's is unknown
+    size_t bytes;                    // about those of its message
   };
 
   std::string command_error(std::string_view command) const;

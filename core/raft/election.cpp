@@ -1,6 +1,7 @@
 // Elections: how nodes ask for votes and grant them, and how a candidate becomes the leader (thesis
 // §3.4, §3.6.1, §4.2.3, §9.6).
 #include <algorithm>
+#include <utility>
 
 #include "core/check.h"
 #include "core/raft/raft.h"
@@ -13,12 +14,18 @@ namespace tally {
 // A candidate goes on counting votes while it asks. Each voter's vote leaves before its pre-vote,
 // so no speed of disks or links makes a candidate give up an election that it is about to win.
 void Raft::start_pre_vote() {
-  if (role_ != Role::kCandidate) role_ = Role::kPreCandidate;
-  leader_ = kNoNode;
+  if (hears_leader()) {
+    // It stays a follower. So if the fault is its own, nothing changes.
+    note(NoteKind::leader_doubted, leader_);
+  } else {
+    if (role_ != Role::kCandidate) role_ = Role::kPreCandidate;
+    leader_ = kNoNode;
+    note(NoteKind::election_timeout, kNoNode, term().value() + 1);
+  }
+  if (!asks_for_pre_votes()) asks_since_ = now_;
   pre_votes_.assign(1, config_.id);
   has_refused_older_log_ = false;
   reset_election_deadline();
-  note(NoteKind::election_timeout, kNoNode, term().value() + 1);
   if (members().has_quorum(pre_votes_)) {
     start_election(/*transfer=*/false);
   } else {
@@ -26,53 +33,24 @@ void Raft::start_pre_vote() {
   }
 }
 
-// Returns how long an election gets once this node's vote has left, if that is more than an
-// election timeout. Slow disks need no more, because voters refuse pre-votes while they write.
-Duration Raft::election_patience() const {
-  return std::max(Patience::after(election_time_, config_.election_timeout_min),
-                  std::min(disk_patience_.needed(), config_.election_timeout_min));
+void Raft::count_turn(NodeId node) {
+  if (!std::exchange(do_tried_nodes_wait_, true)) tried_nodes_.clear();
+  if (std::ranges::count(tried_nodes_, node) == 0) tried_nodes_.push_back(node);
 }
 
-// Gives the running election the time that the measurements ask for.
-void Raft::wait_for_winner() {
-  const Duration least = election_patience();
-  if (election_deadline_ < now_ + least) reset_election_deadline(least);
-  // This leaves two round trips for this node's own pre-vote. The end is as random as the deadline,
-  // or nodes that refuse each other would always split their votes.
-  if (least > config_.election_timeout_min) others_turn_ends_at_ = election_deadline_ + least / 2;
-}
-
-// Returns true if `candidate` must let the others go first. On slow links, nodes wait long after an
-// election, but a restart makes a node forget that. One that keeps crashing would so be the first
-// to ask each time, and would win all elections without ever committing.
+// Returns true if `candidate` must wait until this node has asked for pre-votes, and has got an
+// answer, if only from `candidate`. A node that keeps crashing, or whose entries are lost, would
+// otherwise win one election after the other: it is the first to ask, and has the longest log.
 bool Raft::has_had_its_turn(NodeId candidate) const {
-  if (members().list().empty()) return false;
-  // Only the newest candidates wait, as many as a quorum can do without. The rest are the others.
-  const auto end = tried_candidates_.end();
-  const auto leaves_quorum = [&](auto first) {
-    return members().quorum_value<bool>(
-        [&](NodeId id) { return std::find(first, end, id) == end; });
-  };
-  auto waiting = tried_candidates_.begin();
-  while (!leaves_quorum(waiting)) ++waiting;
-  // They queue, oldest first. If all were let in at once, they would split the votes.
-  const auto found = std::find(waiting, end, candidate);
-  return found != end && now_ < others_turn_ends_at_ + (found - waiting) * election_patience() / 2;
-}
-
-// Call this for news of the election in which this node has voted, even if it has given up. A late
-// message counts only as the time that the election had, because it may be a single delay.
-void Raft::time_election() {
-  const bool has_voted = hard_state_.voted_for != kNoNode && durable_hard_state_ == hard_state_;
-  if (!awaits_winner_ || !has_voted) return;
-  election_time_ = std::min(now_ - voted_at_, election_time_max_);
+  return do_tried_nodes_wait_ && std::ranges::count(tried_nodes_, candidate) > 0 &&
+         may_campaign() && members().is_voter(candidate);
 }
 
 void Raft::start_election(bool transfer) {
+  do_tried_nodes_wait_ = true;  // in case the votes split
+  set_hard_state(term() + 1, config_.id);
   role_ = Role::kCandidate;
   leader_ = kNoNode;
-  set_hard_state(term() + 1, config_.id);
-  awaits_winner_ = true;
   // The candidate's own vote is not durable yet, so it does not count. maybe_become_leader() adds
   // it as soon as it is durable.
   votes_.clear();
@@ -89,6 +67,7 @@ void Raft::request_votes(bool pre_vote, bool transfer) {
   request.last_log_index = log_.last_index();
   request.last_log_term = log_.last_term();
   request.transfer = transfer;
+  request.sent_at = now_;
   for (const Member& member : members().all()) {
     if (member.id != config_.id && members().is_voter(member.id)) {
       send_when_state_durable(member.id, request);
@@ -115,22 +94,30 @@ bool Raft::is_up_to_date(const VoteRequest& request) const {
   return request.last_log_index >= log_.last_index();
 }
 
+bool Raft::hears_leader() const {
+  return leader_ != kNoNode && now_ - leader_heard_at_ < config_.election_timeout_min;
+}
+
 // Returns true if this node believes that a node other than `candidate` still leads. It then
 // refuses to vote (thesis §4.2.3).
 bool Raft::has_other_live_leader(NodeId candidate) const {
   // A leader can assume that it still leads: it would have stepped down if it had lost contact with
   // a quorum.
   if (is_leader()) return true;
-  return leader_ != kNoNode && leader_ != candidate && !doubts_leader() &&
-         now_ - leader_heard_at_ < config_.election_timeout_min;
+  return hears_leader() && leader_ != candidate && !would_replace_leader();
 }
 
 void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   const bool pre_vote = request.pre_vote;
+  const auto answer = [&](Term named, bool granted) {
+    send_when_state_durable(
+        from,
+        VoteReply{
+            .term = named, .pre_vote = pre_vote, .granted = granted, .sent_at = request.sent_at});
+  };
   const auto refuse = [&](NoteKind why, uint64_t a, uint64_t b) {
     note(why, from, a, b);
-    send_when_state_durable(from,
-                            VoteReply{.term = term(), .pre_vote = pre_vote, .granted = false});
+    answer(term(), false);
   };
   const bool stale = pre_vote ? request.term <= term() : request.term < term();
   if (stale) {
@@ -140,7 +127,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   }
   if (is_repairing()) return abstain(from, request);
   if (!request.transfer && has_other_live_leader(from)) {
-    if (pre_vote) on_challenge(from);
+    if (pre_vote) on_challenge();
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);
@@ -154,7 +141,6 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   if (!pre_vote && request.term > term()) {
     note(NoteKind::higher_term_seen, from, request.term.value(), term().value());
     become_follower(request.term, kNoNode);
-    leave_time_for_rivals();
   }
   // While a doubted leader keeps appending, every request is out of date when it arrives. So the
   // pre-vote only says that this leader should go, and the logs decide the vote.
@@ -171,9 +157,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
     // A granted pre-vote promises nothing: this node's term, vote and timers do not change. The
     // reply repeats the term of the request, so that the candidate knows which election it is for.
     note(NoteKind::pre_vote_granted, from, request.term.value());
-    send_when_state_durable(from,
-                            VoteReply{.term = request.term, .pre_vote = true, .granted = true});
-    return;
+    return answer(request.term, true);
   }
   const NodeId voted_for = hard_state_.voted_for;
   if (voted_for != kNoNode && voted_for != from) {
@@ -184,15 +168,16 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   } else {
     note(NoteKind::vote_granted, from, term().value());
     set_hard_state(term(), from);
-    awaits_winner_ = true;
-    std::erase(tried_candidates_, from);
-    tried_candidates_.push_back(from);
+    count_turn(from);
   }
   // This node has just voted for another candidate. If it was asking for pre-votes itself, it
   // stops, because it could otherwise become a rival of that candidate.
   if (role_ == Role::kPreCandidate) become_follower(term(), kNoNode);
+  // A candidate that has backed off keeps its time, or it would split the next votes again.
+  const Time planned = election_deadline_;
   reset_election_deadline();
-  send_when_state_durable(from, VoteReply{.term = term(), .pre_vote = false, .granted = true});
+  election_deadline_ = std::max(election_deadline_, planned);
+  answer(term(), true);
 }
 
 // Answers a candidate while this node's log is damaged.
@@ -203,30 +188,32 @@ void Raft::abstain(NodeId candidate, const VoteRequest& request) {
     if (!check_term_jump(candidate, request.term)) return;
     become_follower(request.term, kNoNode);
   }
-  send_when_state_durable(
-      candidate, VoteReply{.term = term(), .pre_vote = request.pre_vote, .abstains = abstains});
+  send_when_state_durable(candidate, VoteReply{.term = term(),
+                                               .pre_vote = request.pre_vote,
+                                               .abstains = abstains,
+                                               .sent_at = request.sent_at});
 }
 
 void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   if (!reply.granted && reply.term > term()) {
     if (!check_term_jump(from, reply.term)) return;
-    note(is_leader() ? NoteKind::stepped_down_higher_term : NoteKind::higher_term_seen, from,
-         reply.term.value(), term().value());
+    note_higher_term(from, reply.term);
     become_follower(reply.term, kNoNode);
     return;
   }
   // Deviation: one of two voters needs no vote of the other, if that is damaged. Otherwise nobody
   // could repair it. It commits nothing until the repair has ended.
   if (reply.abstains && members().is_one_of_two(config_.id)) {
-    const Term asked = reply.pre_vote ? term() + 1 : reply.term;
-    return on_vote_reply(from, {.term = asked, .pre_vote = reply.pre_vote, .granted = true});
+    return on_vote_reply(from, {.term = reply.pre_vote ? term() + 1 : reply.term,
+                                .pre_vote = reply.pre_vote,
+                                .granted = true,
+                                .sent_at = reply.sent_at});
   }
   if (!members().is_voter(from)) return;
-  if (!reply.pre_vote && reply.term == term()) {
-    time_election();
-    if (role_ == Role::kCandidate) wait_for_winner();
-  }
-  const bool awaited = reply.pre_vote ? asks_for_pre_votes() && reply.term == term() + 1
+  const Time sent_at = std::min(reply.sent_at.value_or(now_), now_);
+  const bool is_current = reply.pre_vote && asks_for_pre_votes() && sent_at >= asks_since_;
+  if (is_current) do_tried_nodes_wait_ = false;
+  const bool awaited = reply.pre_vote ? is_current && reply.term == term() + 1
                                       : role_ == Role::kCandidate && reply.term == term();
   if (!reply.granted) return;
   if (!awaited) {
@@ -235,11 +222,9 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
   }
   std::vector<NodeId>& granted = reply.pre_vote ? pre_votes_ : votes_;
   if (std::find(granted.begin(), granted.end(), from) == granted.end()) granted.push_back(from);
-  if (!reply.pre_vote) {
-    maybe_become_leader();
-  } else if (members().has_quorum(pre_votes_)) {
-    start_election(/*transfer=*/false);
-  }
+  if (!members().has_quorum(granted)) return;
+  answers_.record(now_, now_ - std::max(sent_at, now_ - answers_.limit()));
+  reply.pre_vote ? start_election(/*transfer=*/false) : maybe_become_leader();
 }
 
 // Starts an election at once, because the leader has asked this node to take over (thesis §3.10).
@@ -271,7 +256,7 @@ void Raft::on_peer_gone(NodeId node) {
   // was an election timeout ago, so that this node can vote at once.
   leader_heard_at_ = std::min(leader_heard_at_, now_ - config_.election_timeout_min);
   // The code below shortens the election timeout.
-  if (lets_others_go_first()) return;
+  if (disk_full_) return;
   // The followers start their elections one after the other, in the order of their ids. Otherwise,
   // they would all start at about the same time and split the votes.
   int64_t earlier_count = 0;
@@ -294,10 +279,7 @@ void Raft::become_leader() {
   leadership_->no_commit_before = leases_end_at_;
   update_followers(/*loss_known_at=*/Time::min());
   leadership_->heartbeat_due_at = leadership_->commit_awaited_since = now_;
-  leadership_->answers =
-      Patience(config_.election_timeout_min, std::min(now_ - voted_at_, election_patience()));
   leadership_->measured_contact_at = now_;
-  awaits_winner_ = false;
   leadership_->log_time_base = log_.last_log_time();
   leadership_->elected_at = now_;
   note(NoteKind::became_leader, kNoNode, term().value(), log_.last_index().value());

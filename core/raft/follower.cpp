@@ -35,7 +35,7 @@ void Raft::on_append_request(NodeId from, AppendRequest& request) {
     return;
   }
   if (from == distrusted()) return;
-  follow(from, request.term);
+  follow(from, request.term, request.releases);
   record_leader_lease(request.lease);
   update_repair_index(from, request);
   const LogIndex prev = request.prev_log_index;
@@ -157,14 +157,10 @@ bool Raft::has_valid_member_changes(const AppendRequest& request) const {
 
 // Accepts `leader` as the leader of `term`. Called when a message from this leader has arrived.
 // REQUIRES: can_accept_leader(leader, term)
-void Raft::follow(NodeId leader, Term term) {
-  if (term == hard_state_.term) time_election();
-  awaits_winner_ = false;
+void Raft::follow(NodeId leader, Term term, bool is_released) {
   if (term > hard_state_.term || leader_ != leader) {
     const bool campaigns = role_ == Role::kPreCandidate || role_ == Role::kCandidate;
-    if (is_leader()) {
-      note(NoteKind::stepped_down_higher_term, leader, term.value(), hard_state_.term.value());
-    }
+    if (is_leader()) note_higher_term(leader, term);
     note(campaigns ? NoteKind::candidate_yields : NoteKind::leader_found, leader, term.value());
   }
   if (term > hard_state_.term || role_ != Role::kFollower) become_follower(term, leader);
@@ -172,6 +168,9 @@ void Raft::follow(NodeId leader, Term term) {
   leader_heard_at_ = now_;
   quick_elections_left_ = 0;
   has_refused_older_log_ = false;
+  is_released_ = is_released;
+  if (would_replace_leader()) return;
+  pre_votes_.clear();
   reset_election_deadline();
 }
 
@@ -315,7 +314,8 @@ bool Raft::ends_postponement(const Received& received) {
     if (!vote->pre_vote) return true;  // its sender has won a pre-vote
     // One of two voters needs this answer to campaign. It promises nothing, and has no term.
     note(NoteKind::vote_refused_damaged, received.from);
-    send(received.from, VoteReply{.term = Term(0), .pre_vote = true, .abstains = true});
+    send(received.from,
+         VoteReply{.term = Term(0), .pre_vote = true, .abstains = true, .sent_at = vote->sent_at});
     return false;
   }
   const auto* append = std::get_if<AppendRequest>(&received.message);
@@ -377,7 +377,7 @@ void Raft::on_snapshot_request(NodeId from, SnapshotRequest& request) {
     return;
   }
   if (from == distrusted()) return;
-  follow(from, request.term);
+  follow(from, request.term, /*is_released=*/false);
   record_leader_lease(request.lease);
   snapshot_stamp_.advance(request.round, request.sent_at);
   const LogIndex end = last.index;
@@ -464,7 +464,7 @@ void Raft::advance_commit(LogIndex index) {
   if (index <= commit_index_) return;
   CHECK(index <= log_.last_index());
   commit_index_ = index;
-  tried_candidates_.clear();
+  tried_nodes_.clear();
   while (members_history_.size() > 1 && members_history_[1].index <= index) {
     members_history_.erase(members_history_.begin());
     if (may_campaign()) continue;

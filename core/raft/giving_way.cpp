@@ -1,175 +1,158 @@
-// How a leader is replaced whose heartbeats arrive, but which cannot serve. Heartbeats keep the
-// others from electing anybody (thesis §4.2.3), so without these rules, one node with a bad link
-// could stop a healthy majority for ever.
+// How a leader is replaced whose heartbeats arrive, but which cannot serve: rules 4 to 7 in raft.h.
+// Heartbeats keep the others from electing anybody (thesis §4.2.3), so without these rules, one
+// node with a bad link could stop a healthy majority for ever.
 //
-// - A leader whose entries do not arrive gives way by itself.
-// - So does a new leader whose old entries the full disks of a quorum do not take.
-// - A leader that never gets its followers' requests cannot know that, so they vote it out.
-//
-// No rule applies to overload or to slow disks everywhere, which no other leader could help.
+// A leader cannot know whether the others would do better. So it stays in office, and only its
+// followers stop counting its heartbeats. If they are no quorum without it, nothing changes.
 #include <algorithm>
-#include <vector>
 
-#include "core/draw.h"
 #include "core/raft/raft.h"
 
 namespace tally {
 namespace {
 
-// A follower is starved if no entries have reached it for this many of the leader's timeouts.
-constexpr int kStarvedTimeouts = 2;
-// A leader gives way after this many of its timeouts without a commit. TCP needs about a second to
-// repeat a segment that was lost several times.
-constexpr int kStalledTimeouts = 3;
+// A leader is stalled after this many of its timeouts without a commit, and a follower is starved
+// if no entries have reached it for as long. The followers then wait for an election timeout, so
+// TCP has time to repeat a segment that was lost several times.
+constexpr int kStalledTimeouts = 2;
+// By how many timeouts a leader's disk may lag behind the commits. Followers can commit without
+// that disk, so without a limit, its backlog could grow forever.
+constexpr int kOutrunTimeouts = 5;
 // For this many election timeouts, a node that has given way lets the others lead.
 constexpr int kStandBackTimeouts = 60;
-// If it has won again all the same, it waits this many more before it campaigns. On a slow link,
-// the heartbeats of its short term may still arrive, and keep a follower from voting for another
-// node.
-constexpr int kSecondChanceTimeouts = 6;
-// A follower doubts its leader after this many tests without any answer, about a timeout apart.
-// Slow disks cannot explain that, because the answer to a test needs no disk.
-constexpr uint64_t kUnansweredTests = 3;
+// A follower doubts its leader after this many tests without any answer, a timeout apart. Slow
+// disks cannot explain that, because the answer to a test needs no disk.
+constexpr uint64_t kUnansweredTests = 2;
 
 }  // namespace
 
-// Steps down because of a fault of this node, or of its links.
-void Raft::give_way(NoteKind why) {
-  note(why, kNoNode, term().value());
-  // Full followers let others go first too.
-  const bool would_win_again = now_ < stands_back_until_ || is_blocked_by_full_disks();
-  stalled_at_ = commit_index_;
-  stand_back();
-  become_follower(term(), kNoNode);
-  if (would_win_again) election_deadline_ += kSecondChanceTimeouts * config_.election_timeout_min;
-}
+// ---- The leader
 
-// A former leader has the longest log, so it would otherwise be the likeliest to win again.
-void Raft::stand_back() {
-  stands_back_until_ = now_ + kStandBackTimeouts * config_.election_timeout_min;
-}
-
-// The others have won a pre-vote. If they split their votes, they get the next election too, which
-// on slow links takes many timeouts.
-void Raft::leave_time_for_rivals() {
-  if (now_ >= stands_back_until_) return;
-  const Time planned = election_deadline_;
-  reset_election_deadline(2 * election_patience());
-  election_deadline_ = std::max(election_deadline_, planned);
+bool Raft::can_others_lead() const {
+  return !members().list().empty() &&
+         members().quorum_value<bool>([&](NodeId voter) { return voter != config_.id; });
 }
 
 bool Raft::is_commit_overdue() const {
-  return is_leader() && now_ - leadership_->commit_awaited_since >= leadership_->answers.limit();
+  return is_leader() && now_ - leadership_->commit_awaited_since >= answers_.limit();
+}
+
+void Raft::check_service() {
+  Leadership& own = *leadership_;
+  if (own.outrun_index <= durable_index_) {
+    own.outrun_index = commit_index_;
+    own.outrun_at = now_;
+  }
+  if (now_ >= disk_deadline()) {
+    if (can_others_lead()) return give_way(NoteKind::stepped_down_slow_disk);
+    own.outrun_at = now_;  // the members have changed since
+  }
+  if (commit_index_ == log_.last_index()) own.commit_awaited_since = now_;
+  const Duration waited = now_ - own.commit_awaited_since;
+  own.is_stalled = waited >= kStalledTimeouts * answers_.limit();
+  if (!own.is_stalled) return;
+  own.is_stalled = members().quorum_value<bool>(
+      [&](NodeId voter) { return voter != config_.id && releases(*own.find(voter)); });
+  // Followers of release 0.8.0 ignore that. So during an update, the leader must guess.
+  const auto is_old = [&](const Progress& each) {
+    return each.feature_level && *each.feature_level < FeatureLevel::k4 && !is_silent(each);
+  };
+  const auto is_awaited = [&](const Progress& each) {
+    return members().is_voter(each.id) && !releases(each);
+  };
+  if (own.is_stalled && waited >= (kStalledTimeouts + 1) * round_timeout() &&
+      std::ranges::any_of(own.followers, is_old) &&
+      std::ranges::none_of(own.followers, is_awaited)) {
+    give_way(NoteKind::stepped_down_no_commit);
+  }
+}
+
+// Returns true if this leader is stalled, and does not wait for this follower. One that is busy
+// with entries or a snapshot would hold up any other leader, too. So would a full one, unless it
+// takes not even this leader's first entry, without which there are no reads.
+bool Raft::releases(const Progress& progress) const {
+  if (!leadership_->is_stalled) return false;
+  const LogIndex first = leadership_->term_start_index;
+  if (progress.full && commit_index_ >= first) return false;
+  return progress.match_index >= std::max(commit_index_ + 1, first) || is_starved(progress);
 }
 
 // Returns true if the follower lacks entries, and shows no sign of getting them.
 bool Raft::is_starved(const Progress& progress) const {
   // Only the answer to a piece of a snapshot shows its arrival, and that waits for the disk.
   const Duration timeout =
-      progress.state == Progress::State::kSnapshot ? round_timeout() : leadership_->answers.limit();
+      progress.state == Progress::State::kSnapshot ? round_timeout() : answers_.limit();
   return progress.match_index < log_.last_index() &&
-         now_ - progress.fed_at >= kStarvedTimeouts * timeout;
+         now_ - progress.fed_at >= kStalledTimeouts * timeout;
 }
 
-// Unlike a follower with a hanging disk, such a follower catches up in the end.
-// REQUIRES: !is_starved(progress)
-bool Raft::gains_ground(const Progress& progress) const {
-  return progress.state == Progress::State::kSnapshot ||
-         (progress.match_index > LogIndex(0) &&
-          now_ - progress.match_advanced_at < kStalledTimeouts * round_timeout());
+// Returns when a leader gives up on its disk, which hangs or is much slower than the others. It
+// never does unless they have shown that they can commit without it.
+Time Raft::disk_deadline() const {
+  if (leadership_->outrun_index <= durable_index_) return kNever;
+  const Time outrun_at = leadership_->outrun_at;
+  return std::min(std::max(disk_busy_since_, outrun_at) + disk_patience_.limit(),
+                  outrun_at + kOutrunTimeouts * disk_patience_.limit());
 }
 
-// Returns true if a quorum of full followers lack entries that come before this leader's no-op.
-// They take no such entry, so this leader can answer no read. But they can elect one of themselves.
-bool Raft::is_blocked_by_full_disks() const {
-  std::vector<NodeId> lacking;
-  for (const Progress& progress : leadership_->followers) {
-    if (progress.full && !is_silent(progress) && progress.repair == 0 &&
-        progress.next_index < leadership_->term_start_index) {
-      lacking.push_back(progress.id);
-    }
-  }
-  return members().has_quorum(lacking);
+// Steps down because of a fault of this node, or of its links.
+void Raft::give_way(NoteKind why) {
+  note(why, kNoNode, term().value());
+  stand_back();
+  become_follower(term(), kNoNode);
 }
 
-// Returns true if this leader has long committed nothing, and the others might do better. They
-// would not if they need a follower that is full, damaged, or busy with entries that it has got.
-bool Raft::holds_up_others() const {
-  const Duration waited = now_ - leadership_->commit_awaited_since;
-  if (waited < kStalledTimeouts * leadership_->answers.limit()) return false;
-  if (is_blocked_by_full_disks()) return true;
-  const LogIndex awaited = std::max(commit_index_ + 1, leadership_->term_start_index);
-  bool waits_for_disks = durable_index_ < awaited;
-  std::vector<NodeId> maybe_fit;
-  for (const Progress& progress : leadership_->followers) {
-    if (!members().is_voter(progress.id)) continue;
-    // Of a silent follower, the leader knows nothing. It may work well with the others.
-    const bool answers = now_ - progress.heard_at < leadership_->answers.limit();
-    const bool is_busy = answers && progress.match_index < awaited && !is_starved(progress);
-    const bool is_unfit = answers && (progress.full || progress.repair != 0);
-    // A new leader may begin with a snapshot again. The others have had their chance, so the silent
-    // ones are probably down, and only this follower can complete a quorum.
-    if (is_busy && is_still_stalled() && gains_ground(progress)) return false;
-    waits_for_disks |= is_busy;
-    if (!is_busy && !is_unfit) maybe_fit.push_back(progress.id);
-  }
-  // If all disks are slow, one of them is always the last. The leader's own shows their speed.
-  if (waits_for_disks && waited < kStalledTimeouts * round_timeout()) return false;
-  return members().has_quorum(maybe_fit);
+// Returns true if this leader, which has learned of a newer term, was replaced against its will.
+bool Raft::is_voted_out() const {
+  return transfer_to() == kNoNode &&
+         (leadership_->is_stalled ||
+          leadership_->challenged_at >= now_ - kStalledTimeouts * round_timeout());
 }
+
+void Raft::stand_back() {
+  stands_back_until_ = now_ + kStandBackTimeouts * config_.election_timeout_min;
+  // A large request can jam a link, so only a preferred node sends one to get back into office.
+  must_prove_links_ = priority_ > RaftConfig().priority;
+}
+
+// ---- The followers
 
 bool Raft::doubts_leader() const { return leader_ != kNoNode && test_count_ > kUnansweredTests; }
+
+bool Raft::would_replace_leader() const {
+  return doubts_leader() || (is_released_ && leader_ != kNoNode);
+}
 
 // Makes this follower test its leader soon, unless an answer arrives.
 void Raft::await_answer() {
   if (test_due_at_ != kNever || leader_ == kNoNode || is_leader()) return;
-  // Followers that come to their doubts at different times do not split their votes.
-  const Duration wait = std::max(config_.election_timeout_min, election_patience());
-  const uint64_t bits = draw(~config_.seed, config_.id.value(), term().value(), test_count_);
-  const uint64_t jitter_ns = scale(bits, static_cast<uint64_t>(wait.count() / 8));
-  test_due_at_ = now_ + wait + Duration(static_cast<int64_t>(jitter_ns));
+  test_due_at_ = now_ + config_.election_timeout_min;
 }
 
 void Raft::trust_leader() {
   test_due_at_ = kNever;
   test_count_ = 0;
-  if (role_ == Role::kFollower) pre_votes_.clear();
+  if (proves_links()) must_prove_links_ = false;
+  if (role_ == Role::kFollower && !is_released_) pre_votes_.clear();
 }
 
-// A follower that doubts its leader asks for pre-votes, but stays a follower. So if the fault is
-// its own, nothing changes.
 void Raft::test_leader() {
-  // A node that has given way finds out whether its links are to blame.
-  if (now_ < stands_back_until_) await_answer();
+  if (proves_links()) await_answer();
   if (leader_ == kNoNode || now_ < test_due_at_) return;
   out_->must_test_leader = true;
   ++test_count_;
   test_due_at_ = kNever;
   await_answer();
-  if (!doubts_leader() || is_repairing() || !may_campaign()) return;
-  note(NoteKind::leader_doubted, leader_);
-  pre_votes_.assign(1, config_.id);
-  request_votes(/*pre_vote=*/true, /*transfer=*/false);
 }
 
-// `from` wants to replace a leader that this node thinks alive. A follower without clients would
-// never notice what `from` has noticed, so it tests the leader too.
-void Raft::on_challenge(NodeId from) {
-  if (!is_leader()) {
-    if (test_count_ == 0) test_due_at_ = now_;
-    return;
-  }
-  const auto follower = std::ranges::find(leadership_->followers, from, &Progress::id);
-  if (follower != leadership_->followers.end() &&
-      now_ - follower->contact_at < leadership_->answers.limit()) {
+// Another node wants to replace a leader that this node thinks alive. A follower without clients
+// would never notice what that node has noticed, so it tests the leader too.
+void Raft::on_challenge() {
+  if (is_leader()) {
     leadership_->challenged_at = now_;
+  } else if (test_count_ == 0) {
+    test_due_at_ = now_;
   }
-}
-
-// Returns true if this leader, which has learned of a newer term, was replaced because of doubts.
-bool Raft::is_voted_out() const {
-  return transfer_to() == kNoNode &&
-         leadership_->challenged_at >= now_ - kStalledTimeouts * round_timeout();
 }
 
 }  // namespace tally

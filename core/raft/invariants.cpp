@@ -76,7 +76,7 @@ void Raft::check_invariants() const {
   CHECK((leader_ == config_.id) == (role_ == Role::kLeader));
   CHECK(role_ == Role::kFollower || !is_repairing());
   CHECK(role_ == Role::kCandidate || asks_for_pre_votes() == (role_ == Role::kPreCandidate) ||
-        (role_ == Role::kFollower && test_count_ > 0));
+        (role_ == Role::kFollower && leader_ != kNoNode));
   if (role_ == Role::kCandidate || role_ == Role::kLeader)
     CHECK(hard_state_.voted_for == config_.id);
   if (!leadership_) return;
@@ -84,6 +84,7 @@ void Raft::check_invariants() const {
   CHECK(durable_hard_state_ == hard_state_);
   CHECK(leadership_->commit_awaited_since <= now_);
   CHECK(commit_index_ < log_.last_index() || !is_commit_overdue());
+  CHECK(!is_released_ && test_count_ == 0);
   check_leadership(*leadership_, log_, hard_state_.term, config_.id);
 }
 

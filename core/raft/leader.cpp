@@ -154,8 +154,7 @@ void Raft::advance_transfer() {
 // the leader was told that its process has ended. As soon as the follower answers a new message,
 // the function returns false again, however long that answer has taken.
 bool Raft::is_silent(const Progress& progress) const {
-  return progress.gone_at >= progress.contact_at ||
-         now_ - progress.heard_at >= leadership_->answers.limit();
+  return progress.gone_at >= progress.contact_at || now_ - progress.heard_at >= answers_.limit();
 }
 
 std::string Raft::members_change_error(const std::vector<Member>& next) const {
@@ -377,8 +376,7 @@ LogIndex Raft::read_index_for(NodeId from, Term follower_term) const {
 Raft::Progress* Raft::record_reply(NodeId from, Term reply_term, uint64_t round, Time sent_at) {
   if (reply_term > term() && !check_term_jump(from, reply_term)) return nullptr;
   if (reply_term > term()) {
-    note(is_leader() ? NoteKind::stepped_down_higher_term : NoteKind::higher_term_seen, from,
-         reply_term.value(), term().value());
+    note_higher_term(from, reply_term);
     become_follower(reply_term, kNoNode);
     return nullptr;
   }
@@ -399,9 +397,9 @@ Raft::Progress* Raft::record_reply(NodeId from, Term reply_term, uint64_t round,
   progress->has_answered = true;
   progress->round_acknowledged = std::max(progress->round_acknowledged, round);
   // Only the answer that completes a quorum counts, so one slow follower changes nothing.
-  if (is_news && now_ - sent_at < leadership_->answers.limit() && sent_at == quorum_contact_at()) {
+  if (is_news && now_ - sent_at < answers_.limit() && sent_at == quorum_contact_at()) {
     leadership_->measured_contact_at = sent_at;
-    leadership_->answers.record(now_, now_ - sent_at);
+    answers_.record(now_, now_ - sent_at);
   }
   return progress;
 }
@@ -626,7 +624,7 @@ bool Raft::is_sending_snapshot() const {
 bool Raft::is_catching_up(const Progress& progress) const {
   return progress.needed_snapshot && progress.has_answered &&
          progress.gone_at < progress.contact_at &&
-         now_ - progress.heard_at < kCatchUpPatienceTimeouts * leadership_->answers.limit();
+         now_ - progress.heard_at < kCatchUpPatienceTimeouts * answers_.limit();
 }
 
 LogIndex Raft::catch_up_index() const {
@@ -802,7 +800,7 @@ bool Raft::is_quorum_disk_full() const {
       std::none_of(leadership_->followers.begin(), leadership_->followers.end(), is_full)) {
     return false;
   }
-  const Time silent_since = now_ - leadership_->answers.limit();
+  const Time silent_since = now_ - answers_.limit();
   const Time quorum_with_room_at = quorum_value(
       disk_full_ ? silent_since : now_, silent_since,
       [&](const Progress& progress) { return progress.full ? silent_since : progress.contact_at; });
@@ -822,6 +820,7 @@ void Raft::send_append(Progress& progress, LogIndex prev, bool with_entries) {
   request.lease = longest_lease();
   request.repair = progress.repair;
   request.repair_index = progress.repair_index;
+  request.releases = releases(progress);
   if (with_entries) {
     uint64_t bytes = 0;
     LogIndex index = prev + 1;
@@ -986,17 +985,14 @@ Time Raft::quorum_contact_at() const {
   }
   // A follower's answer proves only that it was alive when we sent the question. It may have died
   // while the answer was delayed. So use our send times, and not the arrival times of the answers.
-  return quorum_value(now_, now_ - leadership_->answers.limit(),
+  return quorum_value(now_, now_ - answers_.limit(),
                       [](const Progress& progress) { return progress.contact_at; });
 }
 
 // Makes the leader step down if it has had no contact with a quorum for too long
 // (thesis §6.2). Its clients then look for another leader.
 void Raft::check_quorum_contact() {
-  if (now_ - quorum_contact_at() < leadership_->answers.limit()) return;
-  // Votes reach this node, but the answers to its appends do not.
-  if (is_still_stalled()) return give_way(NoteKind::stepped_down_no_quorum);
-  stalled_at_ = commit_index_;
+  if (now_ - quorum_contact_at() < answers_.limit()) return;
   note(NoteKind::stepped_down_no_quorum, kNoNode, term().value());
   become_follower(term(), kNoNode);
 }

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "core/feature_level.h"
-#include "core/raft/patience.h"
 #include "core/types.h"
 #include "core/wire/entry.h"
 
@@ -146,9 +145,7 @@ struct Leadership {
   }
 
   std::vector<Progress> followers;
-  // How long this leader waits for answers. It measures how long those of a quorum take.
-  Patience answers;
-  // The send time of the newest message whose answers `answers` has measured.
+  // The send time of the newest message whose answers this leader has timed.
   Time measured_contact_at;
   // The followers have committed `outrun_index` at the time `outrun_at`, without the leader's disk.
   // Without meaning once that entry is durable on the leader.
@@ -156,7 +153,9 @@ struct Leadership {
   Time outrun_at;
   // When this leader last committed an entry, or had none to commit.
   Time commit_awaited_since;
-  // When a follower that gets this leader's heartbeats last asked for a pre-vote.
+  // True while that is so long ago that it releases its followers.
+  bool is_stalled = false;
+  // When another node last asked this leader for a pre-vote.
   Time challenged_at = Time::min();
   // When the next heartbeat must be sent to all followers.
   Time heartbeat_due_at;

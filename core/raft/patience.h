@@ -16,14 +16,8 @@ class Patience {
  public:
   static constexpr int kFactor = 4;
 
-  // Returns how long to wait for something that has taken `took`, and gets `least` in any case.
-  static Duration after(Duration took, Duration least) {
-    return std::min(kFactor * took, std::max<Duration>(std::chrono::seconds(30), kFactor * least));
-  }
-
-  // The limit never falls below `least`. `expected` is a first guess of how long one wait takes.
-  explicit Patience(Duration least = {}, Duration expected = {})
-      : least_(least), slowest_(expected) {}
+  // The limit never falls below `least`.
+  explicit Patience(Duration least) : least_(least) {}
 
   // Records that a wait has ended after `took`. One wait raises the limit at most fourfold, because
   // a single hang says little about the speed.
@@ -33,24 +27,26 @@ class Patience {
     count_ = std::min(count_ + 1, kPeriod);
     slowest_in_period_ = std::max(slowest_in_period_, std::min(took, limit()));
     slowest_ = std::max(slowest_, slowest_in_period_);
-    if (count_ < kPeriod || now - period_began_at_ < kPeriod * slowest_) return;
+    if (count_ < kPeriod || now - period_began_at_ < least_) return;
     slowest_ = std::exchange(slowest_in_period_, {});
     count_ = 0;
   }
 
-  // How long the measurements alone ask to wait.
-  Duration needed() const { return after(slowest_, least_); }
-  Duration limit() const { return std::max(least_, needed()); }
+  Duration limit() const { return std::max(least_, after(slowest_)); }
+  // Returns how long to wait for something that has taken `took`.
+  Duration after(Duration took) const {
+    return std::min(kFactor * took, std::max<Duration>(std::chrono::seconds(30), kFactor * least_));
+  }
   // How long the last wait took.
   Duration newest() const { return newest_; }
 
  private:
   // A slow wait is forgotten after a period without one. A period has at least this many waits, so
-  // an idle node forgets nothing. It also lasts this many times as long as the slow wait.
+  // an idle node forgets nothing. It also lasts at least as long as the least limit.
   static constexpr int kPeriod = 8;
 
   Duration least_;
-  Duration slowest_;  // in this period and the one before
+  Duration slowest_{};  // in this period and the one before
   Duration slowest_in_period_{};
   Duration newest_{};
   Time period_began_at_;

@@ -17,19 +17,6 @@ constexpr uint64_t kTermStepMax = uint64_t{1} << 12;
 // A node that has missed many elections may catch up by raising its term by at most this much in
 // one jump.
 constexpr uint64_t kTermJumpMax = uint64_t{1} << 32;
-// By how many timeouts a leader's disk may lag behind the commits. Followers can commit without
-// that disk, so without a limit, its backlog could grow forever.
-constexpr int kOutrunTimeouts = 5;
-
-// A restart makes a node forget how long elections take. One that crashes as a candidate each time
-// would always be the first to ask again, and its voters get no news by which to time the election.
-// So it guesses: the time doubles with each further term that has left no entry in its log.
-Duration election_time_after_restart(const Raft& raft) {
-  const uint64_t failed_count = raft.term() - raft.log().last_term();
-  if (raft.hard_state().voted_for != raft.id() || failed_count < 3) return {};
-  if (raft.members().list().empty() || raft.members().has_quorum({raft.id()})) return {};
-  return raft.config().election_timeout_min / 2 * (1 << std::min<uint64_t>(failed_count - 3, 16));
-}
 
 }  // namespace
 
@@ -134,8 +121,7 @@ Raft::Raft(const RaftConfig& config, HardState hard_state, Log log,
     members_history_.push_back({commit_index_, members});
   }
   for (LogIndex i = commit_index_ + 1; i <= log_.last_index(); ++i) adopt_members_from(log_.at(i));
-  election_time_ = election_time_after_restart(*this);
-  reset_election_deadline(election_patience());
+  reset_election_deadline();
 }
 
 void Raft::step(Time now, std::span<Input> inputs, Output& out) {
@@ -221,7 +207,7 @@ void Raft::on_received(Received& received) {
 // Output::persist).
 void Raft::on_synced(uint64_t persist_number) {
   on_disk_progress();
-  const HardState durable_before = durable_hard_state_;
+  const bool was_writing_vote = is_writing_vote();
   while (!pending_writes_.empty() && pending_writes_.front().number <= persist_number) {
     durable_index_ = pending_writes_.front().last_index;
     durable_hard_state_ = pending_writes_.front().hard_state;
@@ -232,11 +218,12 @@ void Raft::on_synced(uint64_t persist_number) {
     }
     pending_writes_.pop_front();
   }
-  if (durable_before != hard_state_ && durable_hard_state_ == hard_state_ && awaits_winner_ &&
-      hard_state_.voted_for != kNoNode) {
-    voted_at_ = now_;
-    election_time_max_ = std::max(config_.election_timeout_min, election_patience());
-    wait_for_winner();
+  if (was_writing_vote && !is_writing_vote() && leader_ == kNoNode) {
+    // The vote leaves only now, and the other disks may be as slow. If candidates split the votes,
+    // their next attempts must lie more than a round trip apart.
+    Duration least = std::min(Patience::kFactor * disk_time(), config_.election_timeout_min);
+    if (role_ == Role::kCandidate) least = std::max(least, answers_.after(answers_.newest()));
+    if (election_deadline_ < now_ + least) reset_election_deadline(least);
   }
   maybe_acknowledge_synced();
   if (role_ == Role::kCandidate) maybe_become_leader();
@@ -260,7 +247,7 @@ void Raft::on_snapshot_saved(const SnapshotSaved& saved) {
 // node has room, this node may be elected again. It can then answer reads, but takes no commands.
 void Raft::on_storage_full(bool full) {
   disk_full_ = full;
-  if (!full || !is_leader()) return;
+  if (!full || !is_leader() || !can_others_lead()) return;
   note(NoteKind::stepped_down_full_disk, kNoNode, term().value());
   become_follower(term(), kNoNode);
 }
@@ -270,51 +257,31 @@ void Raft::on_disk_progress() {
   disk_patience_.record(now_, now_ - std::exchange(disk_busy_since_, now_));
 }
 
-// Returns when a leader gives up on its disk: if it hangs, or if the followers' disks are much
-// faster. A write that is as slow everywhere may take any time, since no other leader would help.
-Time Raft::disk_deadline() const {
-  if (pending_writes_.empty()) return kNever;
-  const Time hangs_at = disk_busy_since_ + disk_patience_.limit();
-  if (leadership_->outrun_index <= durable_index_) return hangs_at;
-  return std::min(hangs_at, leadership_->outrun_at + kOutrunTimeouts * disk_patience_.limit());
-}
-
-Duration Raft::round_timeout() const {
-  return std::max(leadership_->answers.limit(), disk_patience_.limit());
-}
+Duration Raft::round_timeout() const { return std::max(answers_.limit(), disk_patience_.limit()); }
 
 // Does everything that is due because time has passed.
 void Raft::handle_timeouts() {
   if (!is_leader()) {
     if (now_ < election_deadline_) return test_leader();
+    if (quick_elections_left_ > 0) --quick_elections_left_;
     if (is_repairing() || !(may_campaign() || blocks_election())) {
       // This node must not start an election, because its log is damaged or because it is not
       // allowed to become the leader. It waits until a leader contacts it.
-      leader_ = kNoNode;
-      note(is_repairing() ? NoteKind::repair_waits : NoteKind::waits_without_vote);
+      if (!hears_leader()) {
+        become_follower(term(), kNoNode);
+        note(is_repairing() ? NoteKind::repair_waits : NoteKind::waits_without_vote);
+      }
       reset_election_deadline();
     } else if (is_writing_vote()) {
       // The election has not failed: this node's vote has not even left.
       reset_election_deadline();
-      test_leader();
     } else {
       start_pre_vote();
     }
-    return;
+    return test_leader();
   }
-  if (leadership_->outrun_index <= durable_index_) {
-    leadership_->outrun_index = commit_index_;
-    leadership_->outrun_at = now_;
-  }
-  if (commit_index_ == log_.last_index()) leadership_->commit_awaited_since = now_;
   check_quorum_contact();
-  if (is_leader() && now_ >= disk_deadline()) {
-    // The leader's disk has been busy with one write for too long. A leader that cannot write is
-    // useless to its clients. It must step down by itself, because its heartbeats keep the other
-    // nodes from electing a new leader.
-    give_way(NoteKind::stepped_down_slow_disk);
-  }
-  if (is_leader() && holds_up_others()) give_way(NoteKind::stepped_down_no_commit);
+  if (is_leader()) check_service();
   if (is_leader() && leadership_->no_commit_before != Time::min() &&
       now_ >= leadership_->no_commit_before) {
     leadership_->no_commit_before = Time::min();
@@ -349,10 +316,20 @@ Time Raft::next_deadline() const {
   }
   if (!leadership_->followers.empty()) {
     // That time is already over if a learner that has long been silent has just got a vote.
-    const Time steps_down_at = quorum_contact_at() + leadership_->answers.limit();
+    const Time steps_down_at = quorum_contact_at() + answers_.limit();
     deadline = std::min(deadline, std::max(steps_down_at, now_ + Duration(1)));
   }
   return std::min(deadline, disk_deadline());
+}
+
+void Raft::note_higher_term(NodeId from, Term higher) {
+  if (!is_leader()) {
+    note(NoteKind::higher_term_seen, from, higher.value(), term().value());
+  } else if (leadership_->is_stalled) {
+    note(NoteKind::stepped_down_no_commit, kNoNode, term().value());
+  } else {
+    note(NoteKind::stepped_down_higher_term, from, higher.value(), term().value());
+  }
 }
 
 // Returns true if this node may act on a message from a node that is in `term`.
@@ -434,6 +411,7 @@ void Raft::adopt_members_from(const Entry& entry) {
 // REQUIRES: `last` is not below the commit index.
 void Raft::forget_members_after(LogIndex last) {
   while (members_history_.back().index > last) members_history_.pop_back();
+  pre_votes_.clear();  // this node may have lost its vote
 }
 
 // Records that the leader's lease lasts for the duration `lease`, counted from now. During a lease,
@@ -482,6 +460,8 @@ void Raft::set_hard_state(Term term, NodeId voted_for) {
     pending_ack_.reset();  // the new leader must not get an answer meant for the old one
     snapshot_stamp_ = {};
     election_attempt_ = 0;
+    if (would_replace_leader()) count_turn(leader_);
+    is_released_ = false;
     trust_leader();
   }
   hard_state_ = {term, voted_for};
@@ -492,14 +472,13 @@ void Raft::set_hard_state(Term term, NodeId voted_for) {
 // split the votes once could do so again and again.
 void Raft::reset_election_deadline(Duration least) {
   const bool quick = quick_elections_left_ > 0;
-  if (quick) --quick_elections_left_;
   const Duration timeout_min =
       std::max(least, quick ? config_.heartbeat_interval / 2 : config_.election_timeout_min);
   const uint64_t bits =
       draw(config_.seed, config_.id.value(), hard_state_.term.value(), ++election_attempt_);
   const uint64_t jitter_ns = scale(bits, static_cast<uint64_t>(timeout_min.count()));
   election_deadline_ = now_ + timeout_min + Duration(static_cast<int64_t>(jitter_ns));
-  if (lets_others_go_first()) election_deadline_ += 2 * config_.election_timeout_min;
+  if (disk_full_ && can_others_lead()) election_deadline_ += 2 * config_.election_timeout_min;
 }
 
 void Raft::send(NodeId to, Message&& message) {

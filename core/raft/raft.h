@@ -8,13 +8,27 @@
 // - elections with pre-vote (§9.6), check-quorum (§6.2), and voters that ignore candidates while
 //   they hear from a leader (§4.2.3);
 // - leadership transfer (§3.10);
-// - the replacement of a leader whose heartbeats arrive, but which cannot serve (giving_way.cpp);
 // - log replication with probing and pipelining (§3.5, §10.2.1);
 // - a leader that writes to its disk while it sends the entries to its followers (§10.2.1);
 // - the rule that a leader commits only by counting entries of its own term (§3.6.2);
 // - linearizable reads without log entries (ReadIndex, §6.4), and leases for them (see
 //   RaftConfig::lease);
 // - changes of the members by joint consensus, and learners (§4.2, §4.3).
+//
+// Beyond the thesis, eight rules say who leads when. None of them affects safety. Each fails the
+// scenario in brackets if it is left out.
+// 1. Patience. A wait for answers or for the disk lasts four times as long as these have lately
+//    taken, if that is more than an election timeout (split-votes-far-away, groups-jam-one-disk).
+// 2. An election is not over while a vote is being written (votes-take-several-timeouts).
+// 3. Turns. A voter whose candidate or leader has failed asks for pre-votes itself before it grants
+//    that node another (candidates-crash-in-each-election).
+// 4. A leader that cannot commit releases its followers (leader-loses-its-entries).
+// 5. A follower whose requests get no answer tests its leader, and then doubts it
+//    (leader-loses-forwarded-writes). A quorum of released or doubting followers elects another.
+// 6. A leader steps down if the others commit without its failing disk (hung-disk-on-leader).
+// 7. A leader that was replaced by rules 4 to 6 loses its priority for a while
+//    (preferred-node-loses-large-messages).
+// 8. Followers elect at once if the leader's process has ended (quick-failover).
 //
 // Raft never reads a clock, and uses no network, disk or thread. Even its random election timeouts
 // are computed from a seed (core/draw.h). So the same state and the same inputs always give the
@@ -54,6 +68,7 @@
 #include "core/raft/leadership.h"
 #include "core/raft/log.h"
 #include "core/raft/members.h"
+#include "core/raft/patience.h"
 #include "core/types.h"
 #include "core/wire/message.h"
 
@@ -70,9 +85,8 @@ struct RaftConfig {
   // two nodes apart.
   uint64_t directory_id = 0;
   // Each election timeout is a random time from election_timeout_min to twice that. A node that has
-  // a full disk, or has lately given way as the leader, waits 2 * election_timeout_min longer, so
-  // that others are elected first. On slow disks and links, the waits for votes, answers and syncs
-  // grow beyond this time (see wait_for_winner() and Patience).
+  // a full disk waits 2 * election_timeout_min longer, so that others are elected first. On slow
+  // disks and links, the waits for votes, answers and syncs grow beyond this time (see Patience).
   Duration election_timeout_min = std::chrono::milliseconds(1000);
   Duration heartbeat_interval = std::chrono::milliseconds(100);
   // If true, the leader sends heartbeats whenever the clock reaches a multiple of
@@ -291,7 +305,7 @@ struct Output {
   // entry, it must replace the content of the state machine with the content of this snapshot.
   bool must_restore_snapshot = false;
 
-  // True: the caller must send the leader a large request that it can answer at once.
+  // True: the caller must send the leader a request that it can answer at once.
   bool must_test_leader = false;
   // True: this node was the leader and lost its leadership in this step.
   bool lost_leadership = false;
@@ -360,13 +374,17 @@ class Raft {
   // Nodes with a higher priority are preferred as leader. A node that has just given way should not
   // get leadership straight back. So its priority is 0 for a while, and for as long as its
   // requests do not reach the next leader.
-  uint64_t priority() const { return now_ < stands_back_until_ || doubts_leader() ? 0 : priority_; }
+  uint64_t priority() const {
+    return now_ < stands_back_until_ || must_prove_links_ || doubts_leader() ? 0 : priority_;
+  }
+  // True if this node gets its priority back with the leader's next answer. Its tests are large.
+  bool proves_links() const { return must_prove_links_ && now_ >= stands_back_until_; }
 
   const RaftConfig& config() const { return config_; }
   NodeId id() const { return config_.id; }
   Role role() const { return role_; }
   // True for a pre-candidate, for a candidate whose election has outlasted its timeout, and for a
-  // follower that doubts its leader.
+  // follower that would replace its leader.
   bool asks_for_pre_votes() const { return !pre_votes_.empty(); }
   bool is_leader() const { return role_ == Role::kLeader; }
   Term term() const { return hard_state_.term; }
@@ -554,12 +572,12 @@ class Raft {
   void on_received(Received& received);
   void on_synced(uint64_t persist_number);
   void on_disk_progress();
-  Time disk_deadline() const;
   void on_snapshot_saved(const SnapshotSaved& saved);
   void on_storage_full(bool full);
   void handle_timeouts();
   void finish_step();
   void become_follower(Term term, NodeId leader);
+  void note_higher_term(NodeId from, Term term);
   bool check_term_jump(NodeId from, Term term);
   bool contradicts_committed(LogIndex index, Term term) const;
   void set_hard_state(Term term, NodeId voted_for);
@@ -582,11 +600,11 @@ class Raft {
 
   // ---- Elections, defined in election.cpp
   void start_pre_vote();
-  bool is_writing_vote() const { return awaits_winner_ && durable_hard_state_ != hard_state_; }
+  bool is_writing_vote() const {
+    return hard_state_.voted_for != kNoNode && durable_hard_state_ != hard_state_;
+  }
+  void count_turn(NodeId node);
   bool has_had_its_turn(NodeId candidate) const;
-  Duration election_patience() const;
-  void wait_for_winner();
-  void time_election();
   void start_election(bool transfer);
   void request_votes(bool pre_vote, bool transfer);
   void maybe_become_leader();
@@ -594,26 +612,25 @@ class Raft {
   void abstain(NodeId candidate, const VoteRequest& request);
   void on_vote_reply(NodeId from, const VoteReply& reply);
   bool is_up_to_date(const VoteRequest& request) const;
+  bool hears_leader() const;
   bool has_other_live_leader(NodeId candidate) const;
   void become_leader();
   void on_timeout_now(NodeId from, const TimeoutNow& timeout_now);
   void on_peer_gone(NodeId node);
 
   // ---- Replacing a leader that cannot serve, defined in giving_way.cpp
-  void give_way(NoteKind why);
-  bool lets_others_go_first() const { return disk_full_ || now_ < stands_back_until_; }
-  // True if nothing has been committed since then, under any leader.
-  bool is_still_stalled() const { return stalled_at_ == commit_index_; }
+  bool can_others_lead() const;
+  void check_service();
+  bool releases(const Progress& progress) const;
   bool is_starved(const Progress& progress) const;
-  bool gains_ground(const Progress& progress) const;
-  bool is_blocked_by_full_disks() const;
-  bool holds_up_others() const;
+  Time disk_deadline() const;
+  void give_way(NoteKind why);
   void stand_back();
-  void leave_time_for_rivals();
+  bool would_replace_leader() const;
   void await_answer();
   void trust_leader();
   void test_leader();
-  void on_challenge(NodeId from);
+  void on_challenge();
   bool is_voted_out() const;
 
   // ---- What a follower does, defined in follower.cpp
@@ -622,7 +639,7 @@ class Raft {
   void distrust(NodeId from);
   bool is_plausible(const AppendRequest& request) const;
   bool has_valid_member_changes(const AppendRequest& request) const;
-  void follow(NodeId leader, Term term);
+  void follow(NodeId leader, Term term, bool is_released);
   void skip_compacted(AppendRequest& request) const;
   void drop_new_entries(NodeId from, AppendRequest& request);
   bool append_entries(AppendRequest& request);
@@ -712,6 +729,8 @@ class Raft {
   // leader. Has no meaning if leader_ is kNoNode.
   Time leader_heard_at_;
   Time election_deadline_;
+  // Times the answers that complete a quorum: those to requests for votes, and to a leader.
+  Patience answers_{config_.election_timeout_min};
   // An attacker could send huge terms to make the term counter overflow. So after one very large
   // increase of its term, the node refuses another for an election timeout. This is when that pause
   // ends.
@@ -723,27 +742,18 @@ class Raft {
   // timeout. So its next few election attempts use a much shorter timeout. This counts the
   // remaining attempts.
   int quick_elections_left_ = 0;
-  // True if this node has voted since it last knew a leader.
-  bool awaits_winner_ = false;
-  // The nodes that have had its vote since the last commit, newest last. See has_had_its_turn().
-  std::vector<NodeId> tried_candidates_;
-  Time others_turn_ends_at_ = Time::min();
+  // The candidates and leaders that have had their turn, and whether they still wait for this node
+  // to ask for pre-votes.
+  std::vector<NodeId> tried_nodes_;
+  bool do_tried_nodes_wait_ = false;
   // True if it has refused a candidate for its log since it last knew a leader, or campaigned.
   bool has_refused_older_log_ = false;
-  // When this node's newest vote became durable, and so was sent.
-  Time voted_at_;
-  // How long after its vote this node last heard of an election, and the most that the running
-  // election can make of that.
-  Duration election_time_{};
-  Duration election_time_max_{};
   // True: the storage has no room for new entries (see StorageFull).
   bool disk_full_ = false;
   uint64_t priority_;
-  // After give_way(), this node has the lowest priority and the longest election timeouts until
-  // this time.
+  // Until this time, this node has the lowest priority. See also proves_links().
   Time stands_back_until_ = Time::min();
-  // The commit index at which this node last stepped down because it could not go on.
-  std::optional<LogIndex> stalled_at_;
+  bool must_prove_links_ = false;
 
   // The changes that Raft has not yet asked the caller to write to disk. `hard_state` starts as
   // true, to save the term and vote again at startup. The previous process may have written them
@@ -794,6 +804,8 @@ class Raft {
   Time test_due_at_ = kNever;
   // The tests since the last answer in this term.
   uint64_t test_count_ = 0;
+  // See AppendRequest::releases.
+  bool is_released_ = false;
   // The heartbeat number and the send time of the leader's newest SnapshotRequest. The reply must
   // repeat them, so we keep them until the snapshot is installed.
   RequestStamp snapshot_stamp_;
@@ -803,6 +815,8 @@ class Raft {
   std::vector<NodeId> votes_;
   // The nodes that would vote for this node in the next term. Empty unless it is asking them.
   std::vector<NodeId> pre_votes_;
+  // Since when it has been asking. An older answer may be from before the voter had a leader.
+  Time asks_since_;
 
   // ---- State of a leader
 

@@ -21,7 +21,7 @@ namespace tally {
 
 // The newest version of the format that this program understands. core/wire/README.md says
 // how to change the format.
-inline constexpr uint16_t kWireVersion = 14;
+inline constexpr uint16_t kWireVersion = 15;
 // The oldest version that this program understands. Old versions are supported so that the nodes of
 // a running cluster can be updated one after the other.
 inline constexpr uint16_t kWireVersionMin = 11;

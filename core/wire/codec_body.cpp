@@ -45,6 +45,7 @@ const wire::VoteRequest& fill(const VoteRequest& from, wire::VoteRequest& to) {
   to.set_last_log_index(from.last_log_index.value());
   to.set_last_log_term(from.last_log_term.value());
   to.set_transfer(from.transfer);
+  if (from.sent_at) to.set_sent_at_ns(to_wire(*from.sent_at));
   return to;
 }
 
@@ -53,6 +54,7 @@ const wire::VoteReply& fill(const VoteReply& from, wire::VoteReply& to) {
   to.set_pre_vote(from.pre_vote);
   to.set_granted(from.granted);
   to.set_abstains(from.abstains);
+  if (from.sent_at) to.set_sent_at_ns(to_wire(*from.sent_at));
   return to;
 }
 
@@ -66,6 +68,7 @@ const wire::AppendRequest& fill(const AppendRequest& from, wire::AppendRequest& 
   to.set_lease_ns(static_cast<uint64_t>(from.lease.count()));
   to.set_repair(from.repair);
   to.set_repair_index(from.repair_index.value());
+  to.set_releases(from.releases);
   return to;
 }
 
@@ -255,6 +258,7 @@ std::string_view read(const wire::VoteRequest& from, VoteRequest& to) {
   to.last_log_index = LogIndex(from.last_log_index());
   to.last_log_term = Term(from.last_log_term());
   to.transfer = from.transfer();
+  to.sent_at = from.has_sent_at_ns() ? std::optional(from_wire(from.sent_at_ns())) : std::nullopt;
   return {};
 }
 
@@ -263,6 +267,7 @@ std::string_view read(const wire::VoteReply& from, VoteReply& to) {
   to.pre_vote = from.pre_vote();
   to.granted = from.granted();
   to.abstains = from.abstains();
+  to.sent_at = from.has_sent_at_ns() ? std::optional(from_wire(from.sent_at_ns())) : std::nullopt;
   return {};
 }
 
@@ -276,6 +281,7 @@ std::string_view read(const wire::AppendRequest& from, AppendRequest& to) {
   to.lease = Duration(static_cast<int64_t>(from.lease_ns()));
   to.repair = from.repair();
   to.repair_index = LogIndex(from.repair_index());
+  to.releases = from.releases();
   return {};
 }
 
@@ -452,15 +458,24 @@ uint8_t wire_type(const Message& message) {
 
 size_t encode_body(const Message& message, std::string& out, uint16_t version) {
   switch (static_cast<WireType>(wire_type(message))) {
-    case WireType::kVoteRequest:
-      return append_body<wire::VoteRequest>(std::get<VoteRequest>(message), out);
+    case WireType::kVoteRequest: {
+      VoteRequest request = std::get<VoteRequest>(message);
+      if (version < 15) request.sent_at.reset();
+      return append_body<wire::VoteRequest>(request, out);
+    }
     case WireType::kVoteReply: {
       VoteReply reply = std::get<VoteReply>(message);
+      if (version < 15) reply.sent_at.reset();
       if (version < 14) reply.abstains = false;
       return append_body<wire::VoteReply>(reply, out);
     }
-    case WireType::kAppendRequest:
-      return append_body<wire::AppendRequest>(std::get<AppendRequest>(message), out);
+    case WireType::kAppendRequest: {
+      const auto& request = std::get<AppendRequest>(message);
+      if (version >= 15 || !request.releases) return append_body<wire::AppendRequest>(request, out);
+      AppendRequest old = request;
+      old.releases = false;
+      return append_body<wire::AppendRequest>(old, out);
+    }
     case WireType::kAppendReply:
       return append_versioned_body<wire::AppendReply>(std::get<AppendReply>(message), out, version);
     case WireType::kClientRequest:

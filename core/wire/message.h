@@ -27,6 +27,8 @@ struct VoteRequest {
   // Other nodes may then vote for the candidate, even though they still hear from the current
   // leader.
   bool transfer = false;
+  // When the candidate has asked, by its own clock. Release 0.8.0 neither sends nor repeats it.
+  std::optional<Time> sent_at = {};
 };
 
 // The answer to a VoteRequest.
@@ -39,6 +41,7 @@ struct VoteReply {
   // The voter's log is damaged, so it cannot judge the candidate's. Unless this is a pre-vote, it
   // has stored the term, and so will never be elected in it.
   bool abstains = false;
+  std::optional<Time> sent_at = {};  // of the request
 };
 
 // The leader sends new entries to a follower (AppendEntries, thesis §3.5). Without entries, this
@@ -68,6 +71,8 @@ struct AppendRequest {
   // disk. 0 means "not known yet".
   LogIndex repair_index;
   std::vector<Entry> entries;
+  // The leader cannot commit, so the follower may help to elect another, as if it heard none.
+  bool releases = false;
 };
 
 // A follower's answer to an AppendRequest.

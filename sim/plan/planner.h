@@ -37,10 +37,15 @@ class Planner {
   virtual ~Planner() = default;
 
   // Rewrites one of the scenarios in scenarios/ for this subject, or says why it does not fit.
-  virtual std::optional<std::string> adapt(const Subject& subject, Scenario& built_in) const = 0;
+  virtual std::optional<std::string> adapt(const Subject& /*subject*/,
+                                           Scenario& /*built_in*/) const {
+    return std::nullopt;
+  }
   // Says why a valid fault of such a scenario does not fit.
-  virtual std::optional<std::string> misfit_of(const Subject& subject,
-                                               const Fault& fault) const = 0;
+  virtual std::optional<std::string> misfit_of(const Subject& /*subject*/,
+                                               const Fault& /*fault*/) const {
+    return std::nullopt;
+  }
 
   // Returns a variation of `scenario` to try first, if this seed has one. `assigned` has the
   // parameters of --set.

@@ -22,7 +22,7 @@ constexpr int64_t kKeepLeaderTimeouts = 3;
 // is twice the shortest one. The time is this long because two pauses can delay the new leader:
 // - After a failed attempt to hand leadership over, a leader may wait for up to 256 of the shortest
 //   election timeouts before it tries again.
-// - After a node has stepped down because of its slow disk, it has the priority 0 for 60 of the
+// - After a node has given way, it has the priority 0 for 60 of the
 //   shortest election timeouts.
 constexpr int64_t kPriorityTimeouts = 200;
 
@@ -252,6 +252,15 @@ void LivenessPhase::on_note(const RaftHost& host, const Note& note) {
       env_.hosts[note.peer.value() - 1]->state() == Host::State::kFrozen) {
     allows_leader_change_ = true;
   }
+  if (goal_ == Goal::kServeClients && note.kind == NoteKind::transfer_received) {
+    leader_term_ = host.status().term;
+  }
+  if (goal_ == Goal::kServeClients && note.kind == NoteKind::became_candidate &&
+      Term(note.a) > leader_term_) {
+    env_.oracles.violate(Oracle::kLeadership, "load alone causes an election",
+                         mentioning("{} campaigns in term {}, although all faults are over",
+                                    host.id(), Term(note.a)));
+  }
   if (note.kind != NoteKind::snapshot_piece_received) return;
   // Receiving a piece of a snapshot counts as progress.
   snapshots_[host.number()].on_piece(note, progress_index_max_);
@@ -456,12 +465,6 @@ void LivenessPhase::on_deadline() {
         !reason.empty() && was_first_group_level_) {
       env_.oracles.excuse(reason, "another group cannot recover" + env_.cluster.other_groups_lag());
       return set_goal(Goal::kNone);
-    }
-    // Tally waits four to eight rounds after a split vote, if that is longer than its timeout.
-    const VirtualTime elected_by = begun_at_ + kProgressTimeouts * 8 * us(round_us(env_.params));
-    if (leader() == nullptr && env_.cluster.promises_service() && env_.queue.now() < elected_by) {
-      deadline_ = elected_by;
-      return env_.queue.push(deadline_, EventKind::kPhase, 0);
     }
     if (can_elect_leader()) return report_failure();
     env_.oracles.excuse(excuse::kNoElectableLeader, "no healed node can win an election");

@@ -27,7 +27,11 @@ Duration answer_time_max(const Params& params, Duration election_timeout_max) {
 // The leader must stay until the last slow messages and writes are over.
 void LivenessPhase::make_ordinary() {
   const Duration timeout = us(shortest_timeout_us(env_.params));
-  if (!env_.cluster.promises_service() || timeout < kTimeoutMin) return set_goal(Goal::kNone);
+  if (!env_.cluster.promises_service()) return set_goal(Goal::kNone);
+  if (timeout < kTimeoutMin) {
+    env_.oracles.excuse(excuse::kTimeoutTooShort, "the run ends without a last round");
+    return set_goal(Goal::kNone);
+  }
   is_ordinary_ = true;
   env_.network.make_ordinary(timeout / 50);
   for (const auto& host : env_.hosts) host->make_ordinary(timeout / 100);

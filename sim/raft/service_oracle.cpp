@@ -37,7 +37,9 @@ ServiceOracle::ServiceOracle(const Params& params, Oracles& oracles)
       unnoticed_wait_(2 * ms(params.raft().election_timeout_ms())) {}
 
 void ServiceOracle::count_wait(Client& client) const {
-  const auto is_write = [](const auto& each) { return !each.second.is_read; };
+  const auto is_write = [](const auto& each) {
+    return !each.second.is_read && each.second.waits_for_turn;
+  };
   if (std::ranges::any_of(client.open, is_write)) {
     client.wait += oracles_.event_time() - client.counted_until;
   }
@@ -57,13 +59,13 @@ void ServiceOracle::on_answer(uint32_t client, Reason reason) {
   const auto found = clients_.find(client);
   if (found == clients_.end() || !is_stated_limit(reason)) return;
   Client& own = found->second;
-  for (auto& [lane, open] : own.open) open.may_fail = open.has_met_limit = true;
+  for (auto& [lane, open] : own.open) open.may_fail = true;
   ++own.refusal_count;
   if (reason == Reason::kBusy && promises_turns_) return;
   if (reason == Reason::kBusy && !own.open.empty()) {
     oracles_.excuse(excuse::kTurnsNotJudged, fmt::format("client {} is refused as busy", client));
   }
-  own.open.clear();
+  for (auto& [lane, open] : own.open) open.waits_for_turn = false;
   own.wait = {};
   own.refusal_count = 0;
 }
@@ -80,7 +82,8 @@ void ServiceOracle::on_end(uint32_t client, uint64_t lane, Outcome outcome, Reas
     own.wait = {};
     own.refusal_count = 0;
   }
-  if (is_served || ended.has_met_limit) return;
+  if (is_served || (ended.may_fail && is_stated_limit(reason) && reason != Reason::kTimedOut))
+    return;
   if (ended.may_fail) {
     return oracles_.excuse(excuse::kClientRunsOutOfTime,
                            fmt::format("an operation of client {} fails", client));

@@ -36,7 +36,7 @@ class ServiceOracle {
   struct Open {
     bool is_read = false;
     bool may_fail = false;
-    bool has_met_limit = false;
+    bool waits_for_turn = true;  // and not for another limit
   };
   struct Client {
     std::map<uint64_t, Open> open;  // by lane

@@ -75,8 +75,10 @@ bool AnswerOracle::is_unready(const Books& books) const {
 
 bool AnswerOracle::must_serve(const RaftHost& host, VirtualTime since) const {
   const Books& books = nodes_[host.number()];
-  return is_due(host, since) && books.behind_at < since && !is_behind(books) &&
-         !excuse_long_writes(host, since);
+  if (!is_due(host, since)) return false;
+  if (books.behind_at < since && !is_behind(books)) return !excuse_long_writes(host, since);
+  oracles_.excuse(excuse::kFollowerIsBehind, fmt::format("n{} is behind", host.id().value()));
+  return false;
 }
 
 // A request needs the disk of its own node, and those of any quorum.

@@ -40,8 +40,8 @@ class AnswerOracle {
   // they are all members of the group, and know the newest feature level.
   void begin_service(const std::vector<uint32_t>& hosts, bool are_all_updated);
   // Returns true if only a stated limit may fail a request that has reached `host` at `since`.
-  // Load can put a follower behind, and then it may fail. So it may if the disks are busy for too
-  // long, which counts as an excuse: ask this only about a failure without another cause.
+  // It may also fail if load has put a follower behind, or keeps the disks busy for too long. Both
+  // count as excuses, so ask this only about a failure without another cause.
   bool must_serve(const RaftHost& host, VirtualTime since) const;
   // The same for /readyz, which says no only at about a second behind.
   bool must_be_ready(const RaftHost& host, VirtualTime since) const;

@@ -45,12 +45,16 @@ void IdleTimeOracle::after_step(const Node& node, RaftOracles& oracles) {
   work.since = std::min(work.since, now);
   work.longest_ns = std::max(work.longest_ns, now - work.since);
   if (node.state().applied_index() == raft.log().last_index()) work.since = kEndOfLogTime;
-  // A sole voter keeps the pace of its learners, which no commit shows.
-  if (raft.members().voter_count() == 1 && raft.members().list().size() > 1) {
-    const auto timeout_ns = static_cast<uint64_t>(node.config().request_timeout.count());
-    work.longest_ns = std::max(work.longest_ns, timeout_ns / 3 + 1);
-  }
   if (!is_idle_leader(node) || !is_late(node, work.longest_ns)) return work.late_after.reset();
+  // A sole voter keeps the pace of its learners, which no commit shows.
+  const auto timeout_ns = static_cast<uint64_t>(node.config().request_timeout.count());
+  if (raft.members().voter_count() == 1 && raft.members().list().size() > 1) {
+    work.longest_ns = std::max(work.longest_ns, timeout_ns / 3 + 1);
+    if (!is_late(node, work.longest_ns)) {
+      oracles.excuse(excuse::kLearnersSetThePace, "the leader may be waiting for a learner");
+      return work.late_after.reset();
+    }
+  }
   if (std::exchange(work.late_after, raft.log().last_index()) != raft.log().last_index()) return;
   oracles.violate(
       Oracle::kLifetimes, "time stands still while nobody writes",

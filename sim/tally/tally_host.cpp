@@ -264,7 +264,6 @@ bool TallyHost::request_transfer(NodeId to) {
 }
 
 bool TallyHost::report_gone(NodeId other) {
-  oracles_.on_gone(*this, other);
   own_node_->report_gone(other);
   return request_wake();
 }

@@ -36,8 +36,6 @@ BatchHeader newest_batch(uint64_t segment, std::string_view bytes) {
 
 TallyOracles::TallyOracles(const Params& params)
     : RaftLemmas(params),
-      needless_elections_(static_cast<uint32_t>(params.nodes()),
-                          ms(params.raft().election_timeout_ms())),
       reads_(static_cast<size_t>(params.nodes())),
       stores_(static_cast<size_t>(params.nodes())) {
   const auto group_count = static_cast<size_t>(params.groups());
@@ -98,7 +96,6 @@ void TallyOracles::on_start(const TallyHost& host) {
   store.promised_count = std::min(store.promised_count, before.terms.size());
   store.applied_index = LogIndex(0);
   record_replacements(raft, host.node().last_output().persist_number, {.reset = true});
-  needless_elections_.on_start(host);
   reads_.on_start(host);
   answers().on_start(host, host.node());
   on_raft_start(raft);
@@ -240,7 +237,6 @@ void TallyOracles::on_send(const TallyHost& host, const Envelope& envelope) {
     check_snapshot_file(host, reply->match_index);
   }
   check_promises(host.node().raft(), envelope);
-  needless_elections_.on_send(host, envelope, *this);
   reads_.on_send(host, envelope, *this);
 }
 
@@ -265,7 +261,6 @@ void TallyOracles::after_step(const TallyHost& host) {
     return replacement.persist_number <= node.durable_persist_number();
   });
   if (node.state().applied_index() != store.applied_index) check_applied(host, store);
-  needless_elections_.after_step(host, *this);
   reads_.after_step(host);
   answers().after_step(host, node);
   // The oracles explain a violation better, so they come first.

@@ -13,7 +13,6 @@
 //   destroyed them.
 // - answers: see sim/tally/answer_oracle.h.
 // - sessions: see sim/tally/session_oracle.h.
-// - leadership: see sim/tally/needless_elections.h.
 // - reads: see sim/tally/local_reads.h and read_oracle.h.
 //
 // In this file, "media" means the durable content of a disk: what would still be there after a
@@ -39,7 +38,6 @@
 #include "sim/tally/catch_up_oracle.h"
 #include "sim/tally/idle_time_oracle.h"
 #include "sim/tally/lemmas/lemmas.h"
-#include "sim/tally/needless_elections.h"
 #include "sim/tally/read_oracle.h"
 
 namespace tally::sim {
@@ -65,11 +63,8 @@ class TallyOracles final : public RaftLemmas {
   void on_start_refused(const TallyHost& host);
   // Call this before a message is delivered to the host's node.
   void on_receive(const TallyHost& host, const Envelope& envelope) {
-    needless_elections_.on_receive(host, envelope);
     reads_.on_receive(host, envelope);
   }
-  // Call this when the node on `host` is told that the process of another node, `gone`, has ended.
-  void on_gone(const TallyHost& host, NodeId gone) { needless_elections_.on_gone(host, gone); }
   // Call this before a message from the host's node is sent.
   void on_send(const TallyHost& host, const Envelope& envelope);
   // Call this whenever data is synced to the host's disk, in the order of the writes. The log
@@ -116,7 +111,6 @@ class TallyOracles final : public RaftLemmas {
   void check_applied(const TallyHost& host, Store& store);
   static std::string name_of(const TallyHost& host);
 
-  NeedlessElections needless_elections_;
   std::vector<AnswerOracle> answers_;  // by group
   ReadOracle reads_;
   IdleTimeOracle idle_time_;

@@ -76,11 +76,17 @@ inline constexpr std::string_view kFollowerStandsIn = "follower_stands_in";
 // A server with --redis-forward=false closes a connection, to send its client elsewhere.
 inline constexpr std::string_view kRedirectingServerCloses = "redirecting_server_closes";
 // An operation fails in the last phase. Its client was still busy with earlier ones, or may have
-// spent its time on a dead address or connection.
+// spent its time on refusals, or on a dead address or connection.
 inline constexpr std::string_view kClientRunsOutOfTime = "client_runs_out_of_time";
 // A request fails in the last phase, while one write of many segments keeps a disk busy that the
 // request needs.
 inline constexpr std::string_view kLongWrite = "long_write";
+// A request fails in the last phase at a follower that load has put behind.
+inline constexpr std::string_view kFollowerIsBehind = "follower_is_behind";
+// A timeout is shorter than a server's own pauses, so the run has no last round.
+inline constexpr std::string_view kTimeoutTooShort = "timeout_too_short";
+// A sole voter lets log time stand still, because it keeps the pace of its learners.
+inline constexpr std::string_view kLearnersSetThePace = "learners_set_the_pace";
 // A client is refused as busy by so short a queue that chance decides whose turn it is.
 inline constexpr std::string_view kTurnsNotJudged = "turns_not_judged";
 // `tallyctl status` names a leader that was never elected, in a run with a foreign node.

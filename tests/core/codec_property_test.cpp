@@ -24,6 +24,7 @@ std::string any_text() {
 }
 AppendRequest any_append() {
   AppendRequest append;
+  append.releases = *rc::gen::arbitrary<bool>();
   append.term = Term(*numbers());
   append.prev_log_index = LogIndex(*rc::gen::inRange<uint64_t>(0, uint64_t{1} << 62));
   append.prev_log_term = Term(*numbers());
@@ -136,6 +137,10 @@ ClientResponse any_response() {
   return response;
 }
 
+std::optional<Time> any_stamp() {
+  return *rc::gen::arbitrary<bool>() ? std::optional(any_time()) : std::nullopt;
+}
+
 Message any_message() {
   switch (*rc::gen::inRange(0, 9)) {
     case 0:
@@ -143,12 +148,14 @@ Message any_message() {
                          .pre_vote = *rc::gen::arbitrary<bool>(),
                          .last_log_index = LogIndex(*numbers()),
                          .last_log_term = Term(*numbers()),
-                         .transfer = *rc::gen::arbitrary<bool>()};
+                         .transfer = *rc::gen::arbitrary<bool>(),
+                         .sent_at = any_stamp()};
     case 1:
       return VoteReply{.term = Term(*numbers()),
                        .pre_vote = *rc::gen::arbitrary<bool>(),
                        .granted = *rc::gen::arbitrary<bool>(),
-                       .abstains = *rc::gen::arbitrary<bool>()};
+                       .abstains = *rc::gen::arbitrary<bool>(),
+                       .sent_at = any_stamp()};
     case 2: return any_append();
     case 3: return any_append_reply();
     case 4: return any_request();
@@ -163,17 +170,18 @@ Message any_message() {
 // if the encoder forgets a field, two messages that differ only in that field get the same bytes.
 bool same(const VoteRequest& a, const VoteRequest& b) {
   return a.term == b.term && a.pre_vote == b.pre_vote && a.last_log_index == b.last_log_index &&
-         a.last_log_term == b.last_log_term && a.transfer == b.transfer;
+         a.last_log_term == b.last_log_term && a.transfer == b.transfer && a.sent_at == b.sent_at;
 }
 bool same(const VoteReply& a, const VoteReply& b) {
   return a.term == b.term && a.pre_vote == b.pre_vote && a.granted == b.granted &&
-         a.abstains == b.abstains;
+         a.abstains == b.abstains && a.sent_at == b.sent_at;
 }
 bool same(const AppendRequest& a, const AppendRequest& b) {
   return a.term == b.term && a.prev_log_index == b.prev_log_index &&
          a.prev_log_term == b.prev_log_term && a.commit_index == b.commit_index &&
          a.round == b.round && a.sent_at == b.sent_at && a.lease == b.lease &&
-         a.repair == b.repair && a.repair_index == b.repair_index && a.entries == b.entries;
+         a.repair == b.repair && a.repair_index == b.repair_index && a.entries == b.entries &&
+         a.releases == b.releases;
 }
 bool same(const AppendReply& a, const AppendReply& b) {
   return a.term == b.term && a.success == b.success && a.match_index == b.match_index &&

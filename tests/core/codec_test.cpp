@@ -155,6 +155,13 @@ TEST(Codec, AWrongVersionClusterOrGroupIsReported) {
   EXPECT_EQ(status_of(frame.substr(0, 16)), FrameStatus::kWrongVersion) << "before the rest came";
 }
 
+std::string encoded(Message message, uint16_t version) {
+  std::string frame;
+  encode_frame({endpoint_of(NodeId(1)), endpoint_of(NodeId(2)), std::move(message)}, kGroup, frame,
+               version);
+  return frame;
+}
+
 TEST(Codec, AnOlderWireVersionOmitsNewerFields) {
   AppendReply reply;
   reply.priority = 7;
@@ -162,12 +169,6 @@ TEST(Codec, AnOlderWireVersionOmitsNewerFields) {
   ClientRequest read_index{.operation = ReadIndexRequest{.term = Term(4)}};
   ClientResponse response;
   response.term = Term(5);
-  const auto encoded = [](Message message, uint16_t version) {
-    std::string frame;
-    encode_frame({endpoint_of(NodeId(1)), endpoint_of(NodeId(2)), std::move(message)}, kGroup,
-                 frame, version);
-    return frame;
-  };
   EXPECT_EQ(encoded(reply, 11), encoded(AppendReply{}, 11));
   EXPECT_EQ(encoded(query, 11),
             encoded(ClientRequest{.operation = QueryRequest{.query = "q"}}, 11));
@@ -177,6 +178,21 @@ TEST(Codec, AnOlderWireVersionOmitsNewerFields) {
             encoded(ClientRequest{.operation = OpenSessionRequest{{1, 2}}}, 11));
   EXPECT_NE(encoded(reply, 12), encoded(AppendReply{}, 12));
   EXPECT_NE(encoded(response, 12), encoded(ClientResponse{}, 12));
+}
+
+TEST(Codec, Version14HasNoTimesOfVotesAndNoRelease) {
+  VoteRequest request;
+  request.sent_at = Time();
+  AppendRequest append;
+  append.releases = true;
+  const std::pair<Message, Message> pairs[] = {
+      {request, VoteRequest{}},
+      {VoteReply{.term = {}, .sent_at = Time()}, VoteReply{}},
+      {append, AppendRequest{}}};
+  for (const auto& [with, without] : pairs) {
+    EXPECT_EQ(encoded(with, 14), encoded(without, 14));
+    EXPECT_NE(encoded(with, 15), encoded(without, 15));
+  }
 }
 
 TEST(Codec, AConnectionCanUseAnotherVersion) {

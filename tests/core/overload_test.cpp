@@ -23,9 +23,9 @@ TEST(Patience, GrowsStepByStepAndShrinksWhenWaitsAreShortAgain) {
   EXPECT_EQ(patience.limit(), 4s);
   for (int i = 0; i < 100; ++i) patience.record(now += 5s, 5s);
   EXPECT_EQ(patience.limit(), 20s);
-  for (int i = 0; i < 1000; ++i) patience.record(now += 1ms, 1ms);
+  for (int i = 0; i < 900; ++i) patience.record(now += 1ms, 1ms);
   EXPECT_EQ(patience.limit(), 20s);
-  for (int i = 0; i < 170; ++i) patience.record(now += 1s, 1ms);
+  for (int i = 0; i < 20; ++i) patience.record(now += 100ms, 1ms);
   EXPECT_EQ(patience.limit(), 1s);
 }
 

@@ -888,6 +888,7 @@ TEST_F(RaftPaper, APreVoteIsRefusedIfTheCandidatesLogIsBehind) {
 // #605).
 TEST_F(RaftPaper, FollowersGrantThePreVoteOfTheirOwnLeader) {
   three.elect(1);
+  three.run(200ms);
   three.crash(3);
   three.isolate(1);
   three.advance(1, 1000ms);
@@ -953,6 +954,7 @@ TEST_F(RaftPaper, ALeaderWithASlowDiskStepsDown) {
   three.elect(1);
   three.hold_syncs(1);
   three.propose(1, "a");
+  three.deliver_all();
   three.run(999ms);
   EXPECT_EQ(three.role(1), Role::kLeader);
   three.run(1ms);
@@ -986,18 +988,13 @@ TEST_F(RaftPaper, ALeaderWhoseDiskIsFiveTimeoutsBehindStepsDown) {
   EXPECT_EQ(three.role(1), Role::kFollower);
 }
 
-TEST_F(RaftPaper, ALeaderStaysDuringAWriteThatIsSlowEverywhereUntilItsDiskHangs) {
+TEST_F(RaftPaper, ALeaderStaysDuringAWriteThatHangsEverywhere) {
   three.elect(1);
   for (NodeNumber i = 1; i <= 3; ++i) three.hold_syncs(i);
   three.propose(1, "a");
-  for (const Duration part : {900ms, 2000ms, 2000ms, 2000ms}) {
-    three.run(part);
-    three.step(1, {PartlySynced{}});
-  }
-  three.run(7999ms);
+  three.run(60s);
   EXPECT_EQ(three.role(1), Role::kLeader);
-  three.run(1ms);
-  EXPECT_EQ(three.role(1), Role::kFollower);
+  EXPECT_EQ(three.note_count(2, NoteKind::leader_doubted), 0u);
 }
 
 // ---- Fast failover (not in Ongaro's thesis): when followers learn that the leader has crashed,

@@ -98,19 +98,6 @@ TEST(RaftImpossibleAppend, IsRefusedAndItsSenderIgnored) {
   }
 }
 
-TEST(RaftRestart, OnlyACandidateWithRivalsWaitsLongerAfterFailedElections) {
-  const auto wait_of = [](uint64_t term, uint64_t vote, std::vector<NodeId> ids) {
-    const RaftConfig config{.id = NodeId(1), .voters = std::move(ids)};
-    return Raft(config, {Term(term), NodeId(vote)}, {}, {}, Time()).election_deadline() - Time();
-  };
-  const std::vector<NodeId> three = {NodeId(1), NodeId(2), NodeId(3)};
-  EXPECT_LT(wait_of(2, 1, three), 2s);
-  EXPECT_GE(wait_of(4, 1, three), 4s);
-  EXPECT_LT(wait_of(4000, 1, three), 60s);
-  EXPECT_LT(wait_of(4, 2, three), 2s);
-  EXPECT_LT(wait_of(4, 1, {NodeId(1)}), 2s);
-}
-
 TEST_F(RaftRareInput, AFullDiskTakesNoCommand) {
   step(StorageFull{true});
   Entry command = entry(2, 1);
@@ -228,6 +215,68 @@ TEST_F(RaftRareInput, ALeadersOwnFullDiskCountsAgainstTheQuorumWithRoom) {
   full.full = true;
   receive(3, full);
   EXPECT_TRUE(raft.is_quorum_disk_full());
+}
+
+// Its followers answer heartbeats, but no entry reaches them.
+TEST(RaftStalledLeader, StaysUnlessAFollowerIsTooOldToBeReleased) {
+  for (const FeatureLevel level : {FeatureLevel::k3, kNewestFeatureLevel}) {
+    LoneRaft node;
+    node.elect();
+    const Time elected_at = node.now;
+    bool has_released = false;
+    while (node.raft.is_leader() && node.now < elected_at + 10s) {
+      AppendReply reply = node.holds(0);
+      reply.feature_level = level;
+      node.receive(2, reply);
+      node.receive(3, reply);
+      node.wake();
+      for (const Envelope& sent : node.out.send_now) {
+        has_released |= std::get<AppendRequest>(sent.message).releases;
+      }
+      EXPECT_EQ(has_released, node.now >= elected_at + 2s);
+    }
+    EXPECT_EQ(node.now - elected_at, level == kNewestFeatureLevel ? 10s : 3s);
+  }
+}
+
+// A node of release 0.8.0 does not say which request it answers.
+TEST_F(RaftRareInput, AnAnswerWithoutATimeEndsTheWaitOfATriedCandidate) {
+  const auto is_granted = [&] {
+    receive(2, VoteRequest{.term = Term(2),
+                           .pre_vote = true,
+                           .last_log_index = LogIndex(1),
+                           .last_log_term = Term(1)});
+    return std::get<VoteReply>(out.send_now.at(0).message).granted;
+  };
+  receive(2, VoteRequest{.term = Term(1), .last_log_index = {}, .last_log_term = {}});
+  const Time voted_at = now;
+  now += 2s;
+  wake();
+  receive(2, VoteReply{.term = Term(1), .pre_vote = true, .sent_at = voted_at - 1ms});
+  EXPECT_FALSE(is_granted());
+  receive(2, VoteReply{.term = Term(1), .pre_vote = true});
+  EXPECT_TRUE(is_granted());
+}
+
+TEST_F(RaftRareInput, APreVoteFromBeforeTheLastLeaderDoesNotCount) {
+  receive(2, append(1, {}));
+  now += 2s;
+  wake();
+  const Time asked_at = now;
+  receive(2, append(1, {}));
+  now += 2s;
+  wake();
+  receive(3, VoteReply{.term = Term(2), .pre_vote = true, .granted = true, .sent_at = asked_at});
+  EXPECT_EQ(raft.term(), Term(1));
+  receive(3, VoteReply{.term = Term(2), .pre_vote = true, .granted = true, .sent_at = now});
+  EXPECT_EQ(raft.term(), Term(2));
+}
+
+// A restored cluster begins a thousand terms after its last entry.
+TEST(RaftRestart, ACandidateFarAheadOfItsLogWaitsNoLongerThanOthers) {
+  const Raft raft({.id = NodeId(1), .voters = {NodeId(1), NodeId(2)}}, {Term(1002), NodeId(1)}, {},
+                  {}, Time());
+  EXPECT_LE(raft.election_deadline(), Time() + 2s);
 }
 
 TEST_F(RaftRareInput, ALeaderKnowsItsOwnFeatureLevel) {

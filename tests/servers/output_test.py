@@ -117,7 +117,7 @@ class OutputTest(ToyTest):
 
     def test_the_counter_is_brief_and_has_no_identifiers(self):
         passed = self.screen("sweep", "--seeds", "1..10")
-        self.assertLessEqual(len(passed.splitlines()), 9)
+        self.assertLessEqual(len(passed.splitlines()), 8)
         for text in passed, *(self.screen("run", seed) for seed in range(1, 11)):
             self.assertNotIn("_", text)
             self.assertRegex(text, r"\nPASSED  .*\n$")

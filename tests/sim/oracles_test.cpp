@@ -222,26 +222,8 @@ class OraclesTest : public ::testing::Test {
   }
   void check_start(const Actor& actor) { oracles_.on_start(actor.host()); }
   // Tells the simulator's checks that `actor` has received `message`, without really delivering it.
-  void report_received(const Actor& actor, uint64_t from, Message message) {
-    oracles_.on_receive(actor.host(), {endpoint_of(NodeId(from)), endpoint_of(actor.host().id()),
-                                       std::move(message)});
-  }
-  // Makes `actor` receive a heartbeat from `leader`, and lets the simulator check what happens.
-  void deliver_and_check_heartbeat(Actor& actor, uint64_t leader, uint64_t term) {
-    AppendRequest heartbeat;
-    heartbeat.term = Term(term);
-    report_received(actor, leader, heartbeat);
-    check_step(actor.receive_heartbeat(leader, term, 0, 0, 0));
-  }
-  // Pretends that `voter` grants its pre-vote to `candidate`. Together with the candidate's own
-  // pre-vote, this is a majority of the three nodes, so the candidate may begin an election.
-  void report_pre_vote(uint64_t voter, uint64_t candidate, uint64_t term) {
-    report_sent(Actor(static_cast<uint32_t>(voter)), candidate,
-                VoteReply{.term = Term(term), .pre_vote = true, .granted = true});
-  }
-  // Pretends that `node` wins a pre-vote and then starts an election for `term`.
+  // Pretends that `node` starts an election for `term`.
   void campaign(uint64_t node, uint64_t term) {
-    report_pre_vote(node == 1 ? 2 : 1, node, term);
     VoteRequest request;
     request.term = Term(term);
     report_sent(Actor(static_cast<uint32_t>(node)), node == 1 ? 2 : 1, request);
@@ -332,7 +314,6 @@ TEST_F(OraclesTest, AVoteForAnotherNodeStillCountsAfterADiskWipe) {
 TEST_F(OraclesTest, ACandidateMayNotAlsoVoteForAnotherNode) {
   const Actor voter(1);
   mark_durable(1, {Term(1), NodeId(1)});
-  report_pre_vote(3, 1, 1);
   report_sent(voter, 2,
               VoteRequest{.term = Term(1),
                           .pre_vote = false,
@@ -833,205 +814,7 @@ TEST_F(OraclesTest, ARepairMayEndOnceAllCommittedEntriesAreRestored) {
   expect_no_violation();
 }
 
-// ---- leadership: a healthy leader is not replaced, and a leader without a quorum steps down
-
-TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReported) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower, 2, 1);
-  expect_no_violation();
-  // A follower must not vote while it still hears from its leader. Node 1 has just received a
-  // heartbeat. We now fake a vote by node 1, so the simulator must report a bug.
-  check_step(Actor(1).receive_vote_request(3, 2));
-  expect_violation("leadership", "a node grants a vote although its leader is still active");
-}
-
-TEST_F(OraclesTest, APreVoteSoonAfterAHeartbeatIsReported) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower.wait_ms(150), 2, 1);
-  expect_no_violation();
-  // The follower has just heard from its leader, so granting this pre-vote request would be a bug.
-  VoteRequest request;
-  request.term = Term(2);
-  request.pre_vote = true;
-  // Simulate a bug: node 1 overlooks its leader's latest heartbeat (at 150 ms). So at 201 ms, it
-  // thinks that the leader is dead and grants the pre-vote.
-  check_step(Actor(1).receive_heartbeat(2, 1, 0, 0, 0).wait_ms(201).receive(3, request));
-  expect_violation("leadership", "a node grants a vote although its leader is still active");
-}
-
-// A follower that has just heard from its leader must ignore vote requests, even for a newer term,
-// so that a working leader is not disrupted. The simulator must report a follower that votes
-// anyway.
-TEST_F(OraclesTest, AVoteSoonAfterAHeartbeatIsReportedEvenIfRequested) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower, 2, 1);
-  VoteRequest request;
-  request.term = Term(2);
-  report_received(follower, 3, request);
-  check_step(Actor(1).receive_vote_request(3, 2));
-  expect_violation("leadership", "a node grants a vote although its leader is still active");
-}
-
-// A follower that has just heard from its leader must normally refuse a pre-vote. But it may grant
-// one if it knows that the leader has stepped down.
-TEST_F(OraclesTest, APreVoteIsFineAfterTheLeaderItselfHasAskedForVotes) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower.wait_ms(150), 2, 1);
-  // The leader, node 2, asks for a vote, so it must have stepped down.
-  VoteRequest request;
-  request.term = Term(2);
-  report_received(follower, 2, request);
-  follower.receive(2, request);
-  ASSERT_EQ(follower.raft().term(), Term(2));
-  // Node 3 asks for a pre-vote right afterwards.
-  request.term = Term(3);
-  request.pre_vote = true;
-  report_received(follower, 3, request);
-  check_step(follower.receive(3, request));
-  expect_no_violation();
-}
-
-TEST_F(OraclesTest, AVoteForTheOldLeaderIsFine) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower, 2, 1);
-  check_step(Actor(1).receive_vote_request(2, 2));
-  expect_no_violation();
-}
-
-TEST_F(OraclesTest, AVoteAfterALongSilenceIsFine) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower, 2, 1);
-  check_step(follower.wait_ms(199).receive_vote_request(3, 2));
-  expect_no_violation();
-  EXPECT_EQ(follower.raft().term(), Term(1)) << "a node that still hears its leader does not vote";
-  check_step(follower.wait_ms(2).receive_vote_request(3, 2));
-  expect_no_violation();
-  EXPECT_EQ(follower.raft().hard_state().voted_for, NodeId(3));
-}
-
-// A follower that learns that its leader has crashed may vote for another node without waiting for
-// the election timeout.
-TEST_F(OraclesTest, ALeaderCrashHintAllowsVotingUntilTheNextHeartbeat) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower, 2, 1);
-  // Tell the simulator that the follower got "connection refused" from its leader, node 2. The
-  // follower may then assume that the leader has crashed.
-  oracles_.on_gone(follower.host(), NodeId(2));
-  check_step(Actor(1).receive_vote_request(3, 2));
-  expect_no_violation();
-  // A follower suspects that its leader has crashed, but then gets another heartbeat. The leader is
-  // alive after all, so voting for another node is a bug.
-  Actor other(2);
-  deliver_and_check_heartbeat(other, 1, 1);
-  oracles_.on_gone(other.host(), NodeId(1));
-  deliver_and_check_heartbeat(other, 1, 1);
-  check_step(Actor(2).receive_vote_request(3, 2));
-  expect_violation("leadership", "a node grants a vote although its leader is still active");
-}
-
-TEST_F(OraclesTest, ACrashHintAboutANonLeaderDoesNotAllowAnEarlyVote) {
-  Actor follower(1);
-  deliver_and_check_heartbeat(follower, 2, 1);
-  oracles_.on_gone(follower.host(), NodeId(3));
-  check_step(Actor(1).receive_vote_request(3, 2));
-  expect_violation("leadership", "a node grants a vote although its leader is still active");
-}
-
-TEST_F(OraclesTest, AnElectionWithoutAQuorumOfPreVotesIsReported) {
-  const Actor candidate(1);
-  mark_durable(1, {Term(1), NodeId(1)});
-  VoteRequest request;
-  request.term = Term(1);
-  report_pre_vote(3, 1, 2);  // a pre-vote for another term
-  report_pre_vote(3, 2, 1);  // a pre-vote for another candidate
-  report_sent(candidate, 2, request);
-  expect_violation("leadership", "an election without the pre-votes of a quorum");
-}
-
-class DelayedVoteRequestTest : public OraclesTest {
- protected:
-  // Node 1 begins an election among three nodes. Before its request leaves, it learns from the
-  // winner, node 2, that `only_voter` is now the only voter.
-  void request_vote_after_change_to(uint64_t only_voter) {
-    Actor candidate(1);
-    check_step(candidate.wait_for_election_timeout());
-    check_step(candidate.start_election(3));
-    const auto change = [](uint64_t index, const Members& to) {
-      return Entry{LogIndex(index), Term(1), LogTime(7), EntryType::kMembers, Bytes(to.encode())};
-    };
-    const Members& before = candidate.raft().members();
-    const Members joint = before.change_to({*before.find(NodeId(only_voter))});
-    candidate.receive_entries(2, 1, {change(1, joint), change(2, joint.without_previous())});
-    ASSERT_EQ(candidate.raft().members().voter_count(), 1U);
-    mark_durable(1, {Term(1), NodeId(1)});
-    VoteRequest request;
-    request.term = Term(1);
-    report_sent(candidate, 3, request);
-  }
-};
-
-TEST_F(DelayedVoteRequestTest, AQuorumOfTheEarlierVotersIsEnough) {
-  report_pre_vote(3, 1, 1);
-  request_vote_after_change_to(2);
-  expect_no_violation();
-}
-
-TEST_F(DelayedVoteRequestTest, AQuorumOfTheLaterVotersIsNotEnough) {
-  request_vote_after_change_to(1);
-  expect_violation("leadership", "an election without the pre-votes of a quorum");
-}
-
-TEST_F(OraclesTest, ATransferElectionWithoutTimeoutNowIsReported) {
-  const Actor candidate(1);
-  mark_durable(1, {Term(2), NodeId(1)});
-  VoteRequest request;
-  request.term = Term(2);
-  request.transfer = true;
-  report_sent(Actor(2), 1, TimeoutNow{Term(1)});
-  report_sent(candidate, 3, request);
-  expect_no_violation();
-  mark_durable(1, {Term(3), NodeId(1)});
-  request.term = Term(3);
-  report_sent(candidate, 3, request);
-  expect_violation("leadership", "a node takes over although no leader has asked it to");
-}
-
-TEST_F(OraclesTest, ALeaderThatStepsDownForNoReasonIsReported) {
-  check_step(Actor(1).win_election(3));
-  expect_no_violation();
-  // Simulate a bug: node 1 gives up its leadership for no reason and starts a new election.
-  check_step(Actor(1).start_election(3));
-  expect_violation("leadership", "a leader steps down although a quorum answers it");
-}
-
-TEST_F(OraclesTest, ALeaderThatNobodyAnswersMayStepDown) {
-  Actor leader(1);
-  check_step(leader.win_election(3));
-  check_step(leader.wait_ms(300));
-  EXPECT_FALSE(leader.raft().is_leader());
-  expect_no_violation();
-}
-
-// A leader must step down if nobody answers it.
-TEST_F(OraclesTest, ALeaderThatNobodyAnswersMustStepDown) {
-  check_step(Actor(1).win_election(3));
-  expect_no_violation();
-  // Fake a leader that stays in office although no follower has answered it for 1000 ms. The
-  // simulator must report this as a bug.
-  check_step(Actor(1).wait_ms(1000).win_election(3).run_idle_step());
-  expect_violation("leadership", "a leader does not step down although no quorum answers it");
-}
-
-TEST_F(OraclesTest, ALeaderWhoseDiskHangsMustStepDown) {
-  check_step(Actor(1).win_election(3).receive_write_request());
-  Actor later(1);
-  later.wait_ms(1000).win_election(3).run_idle_step();
-  AppendReply reply = acknowledgement(1, 0);
-  reply.sent_at = later.host().clock();
-  oracles_.on_receive(later.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), reply});
-  check_step(later);
-  expect_violation("leadership", "a leader does not step down although its disk hangs");
-}
+// ---- leadership: the planted bugs test the other rules
 
 TEST_F(OraclesTest, ATransferToANodeThatLacksEntriesIsReported) {
   Actor leader(1);
@@ -1042,22 +825,6 @@ TEST_F(OraclesTest, ATransferToANodeThatLacksEntriesIsReported) {
   expect_no_violation();
   report_sent(leader, 3, TimeoutNow{Term(1)});
   expect_violation("leadership", "a leader hands over to a node that lacks entries");
-}
-
-TEST_F(OraclesTest, ALeaderMustRefuseWritesIfAQuorumOfDisksIsFull) {
-  Actor leader(1);
-  check_step(leader.win_election(3));
-  AppendReply full = acknowledgement(1, 0);
-  full.full = true;
-  full.sent_at = leader.host().clock();
-  oracles_.on_receive(leader.host(), {endpoint_of(NodeId(2)), endpoint_of(NodeId(1)), full});
-  check_step(leader.run_idle_step());
-  check_step(leader.receive_write_request());
-  expect_no_violation();
-  oracles_.on_receive(leader.host(), {endpoint_of(NodeId(3)), endpoint_of(NodeId(1)), full});
-  check_step(leader.run_idle_step());
-  check_step(leader.receive_write_request());
-  expect_violation("leadership", "a leader accepts writes although no quorum has room for them");
 }
 
 // ---- log time: the timestamps in log entries must advance as fast as the leader's clock

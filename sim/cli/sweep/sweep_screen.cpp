@@ -115,12 +115,12 @@ std::string tested_row(const sim::SweepRecord& record) {
   all.add(sum_of(record.work.actions).good, "action");
   all.add(assertions_that(record, sim::PropertyState::kHeld).size(), "assertion", " that held");
   all.add(sum_of(record.work.commands).total(), "test command");
-  std::string text = labelled("tested", all.text(", "));
-  if (record.raft_run_count == 0) return text;
-  return text +
-         labelled("", fmt::format("and {} of Raft alone, in {} % of the CPU time",
-                                  counted(record.raft_run_count, "run"),
-                                  100 * record.raft_cpu_ns / std::max<uint64_t>(1, record.cpu_ns)));
+  if (record.raft_run_count > 0) {
+    all.items.push_back(
+        fmt::format("Raft alone ({} % of the CPU)",
+                    100 * record.raft_cpu_ns / std::max<uint64_t>(1, record.cpu_ns)));
+  }
+  return labelled("tested", all.text(", "));
 }
 
 std::string outage_row(const sim::SweepRecord& record) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "core/draw.h"
 
 namespace tally::sim {
@@ -187,6 +188,7 @@ bool Adversary::choose_step() {
 // Names the message so that the move still finds it when shrinking has removed other moves.
 void Adversary::choose_message(size_t position) {
   const Flight& flight = arena_.flights()[position];
+  CHECK(is_awake(flight.to) && links_[flight.from][flight.to] != Move::CUT);
   // A request to take over is so rare that its copy would hardly ever arrive in a later term.
   const bool stays = flight.type == TIMEOUT_NOW ? pick(2) == 1 : chance(run_.copy_percent);
   move_.set_kind(stays ? Move::DELIVER_COPY : Move::DELIVER);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/tally/adversary/adversary.h"
 
@@ -63,6 +64,7 @@ std::string Adversary::lasting_trouble() const {
 }
 
 bool Adversary::choose_healing_step() {
+  CHECK(is_healing() && position_ == spec_.moves.size());
   if (is_excused_) return false;
   move_.Clear();
   for (int64_t id = 1; id <= arena_.node_count(); ++id) {
@@ -90,7 +92,8 @@ bool Adversary::choose_healing_step() {
     if (raft != nullptr && raft->is_leader() && has_recovered(*raft)) return false;
   }
   if (run_.steps_left-- > 0 && arena_.now() - healed_at_ < healing_time(spec_.params)) {
-    if (!choose_step()) return false;
+    const bool has_step = choose_step();
+    CHECK(has_step, "no healed node runs");
     if (move_.kind() == Move::TIMEOUT) wait_for_next_arrival();
     return true;
   }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "core/raft/replaced.h"
 #include "sim/world/sim_network.h"
 
@@ -182,6 +183,7 @@ bool Arena::allows(const Move& move) {
 }
 
 void Arena::play(const Move& move) {
+  CHECK(move.kind() < Move::RUN && sent_.empty());
   now_ = time_of(move);
   ++move_count_;
   const bool delivers = move.kind() == Move::DELIVER || move.kind() == Move::DELIVER_COPY;
@@ -207,9 +209,12 @@ void Arena::play(const Move& move) {
 }
 
 void Arena::launch_messages(const RaftConfig& sender) {
+  // Slow links deliver the flights in this order.
+  CHECK(flights_.empty() || flights_.back().sent_at < now_);
   const auto earlier_count = std::ssize(flights_);
   for (Envelope& envelope : sent_) {
     const auto to = static_cast<int64_t>(envelope.to.value());
+    CHECK(to >= 1 && to <= node_count() && to != last_node_);
     const MessageType type = type_of(envelope.message);
     const auto ordinal =
         std::count_if(flights_.begin() + earlier_count, flights_.end(),
@@ -236,6 +241,7 @@ bool Arena::give_input(const Move& move, BareNode& node) {
     case Move::DELIVER:
     case Move::DELIVER_COPY: {
       const auto flight = find_flight(move);
+      CHECK(flight != flights_.end());
       const bool is_admitted = admits(*flight);
       const bool stays = flight->has_arrived_before = move.kind() == Move::DELIVER_COPY;
       Message& message = *flight->message;
@@ -298,6 +304,7 @@ void Arena::start(const Move& move) {
 
 void Arena::damage(const Move& move) {
   Seat& chosen = seat(move.node());
+  CHECK(!chosen.node.is_up());
   BareNode::Disk& disk = chosen.node.disk;
   if (move.kind() == Move::LOSE_WRITE) {
     chosen.lost_index = std::max(chosen.lost_index, disk.last_index());

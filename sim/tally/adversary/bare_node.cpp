@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "core/check.h"
 #include "core/draw.h"
 
 namespace tally::sim {
 
 void BareNode::start(const RaftConfig& actual, Time now, bool postpones_repair) {
+  CHECK(!is_up());
   Log log(disk.base, disk.entries);
   const LogIndex covered = disk.snapshot ? disk.snapshot->last.index : LogIndex(0);
   // The leader's snapshot has reached the disk, but the write that replaces the log has not.
@@ -59,6 +61,11 @@ void BareNode::act_on_output() {
   for (const SnapshotRequest& piece : output_.snapshot_pieces) receive_piece(piece);
   process_->next_write.merge(output_.persist);
   if (!is_writing() && !process_->next_write.empty()) begin_write();
+  // The write for which a message waits may have ended just before this step.
+  for (auto& held = process_->held; !held.empty() && !is_writing(); held.pop_front()) {
+    CHECK(raft().durable_hard_state() == raft().hard_state());
+    send(std::move(held.front().second));
+  }
 }
 
 void BareNode::send(Envelope envelope) {
@@ -100,6 +107,7 @@ void BareNode::make_durable(const Write& write, uint64_t entry_count) {
 }
 
 void BareNode::finish_write() {
+  CHECK(is_writing());
   make_durable(*process_->write, UINT64_MAX);
   const uint64_t number = std::exchange(process_->write, std::nullopt)->number;
   for (auto& held = process_->held; !held.empty() && held.front().first <= number;

@@ -66,15 +66,6 @@ class RaftLevelPlanner final : public Planner, public ChosenOracles {
             kCheck};
   }
 
-  std::optional<std::string> adapt(const Subject& /*subject*/,
-                                   Scenario& /*built_in*/) const override {
-    return std::nullopt;
-  }
-  std::optional<std::string> misfit_of(const Subject& /*subject*/,
-                                       const Fault& /*fault*/) const override {
-    return std::nullopt;
-  }
-
   void adjust(Params& params) const override {
     params.set_level(Params::RAFT);
     params.mutable_raft()->set_election_timeout_ms(kTimeoutMs);

@@ -131,7 +131,7 @@ void RaftLemmas::check_vote() {
     const auto* handover = only_message<TimeoutNow>();
     return require(raft.members().has_quorum(supporters) ||
                        (handover != nullptr && handover->term + 1 == raft.term()),
-                   kBeliefs, "a node campaigns without support",
+                   Oracle::kLeadership, "an election without the pre-votes of a quorum",
                    "campaigns in term {} without the pre-votes of a quorum", raft.term());
   }
   const auto* request = only_message<VoteRequest>();

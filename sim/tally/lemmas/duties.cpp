@@ -65,7 +65,9 @@ void RaftLemmas::check_duties_of_inputs(const Output& output) {
                !has_entry(observed(raft.id()).terms, committed->index, committed->term),
            "does not commit an entry that it has, and knows to be committed");
   } else if (const auto* storage = only_input<StorageFull>()) {
-    expect(!storage->full || !raft.is_leader(), "leads on when its disk becomes full");
+    expect(!storage->full || !raft.is_leader() ||
+               !raft.members().quorum_value<bool>([&](NodeId id) { return id != raft.id(); }),
+           "leads on when its disk becomes full");
   } else if (const auto* gone = only_input<PeerGone>()) {
     for (const Raft::Follower& follower : raft.followers()) {
       expect(follower.id != gone->node || follower.is_silent,
@@ -150,7 +152,8 @@ void RaftLemmas::check_voter_duties(const Output& output) {
   // A voter gives its candidate time to win, and does not become a rival (§3.4).
   if (reply->granted) {
     return require(request->pre_vote || (raft.role() == Raft::Role::kFollower &&
-                                         raft.election_deadline() != step_.election_deadline),
+                                         raft.election_deadline() >=
+                                             step_.now + raft.config().heartbeat_interval / 2),
                    kDuties, "a voter competes with its candidate",
                    "votes for {}, but does not postpone its own election", only_sender());
   }
@@ -188,7 +191,8 @@ void RaftLemmas::check_follower_duties(const Output& output) {
                    "does not tell {} that its term {} is over", leader, request->term);
   }
   require(raft.leader() == leader &&
-              raft.election_deadline() >= step_.now + raft.config().election_timeout_min,
+              (raft.election_deadline() >= step_.now + raft.config().election_timeout_min ||
+               request->releases || raft.doubts_leader()),
           kDuties, "a node does not follow its leader",
           "does not wait a whole election timeout after an append from {}", leader);
   // A slow disk must not make the follower seem dead.

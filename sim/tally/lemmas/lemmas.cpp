@@ -64,7 +64,8 @@ void RaftLemmas::before_raft_step(const Raft& raft, Time now, std::span<const In
            .offered = {},
            .heard_term = {},
            .lease_term = {},
-           .handed_over_term = {}};
+           .handed_over_term = {},
+           .leader_term = {}};
   for (const Input& input : inputs) {
     if (const auto* received = std::get_if<Received>(&input)) {
       hear(*received);
@@ -72,10 +73,16 @@ void RaftLemmas::before_raft_step(const Raft& raft, Time now, std::span<const In
       process().reads.push_back({read->context, now, committed_index()});
     } else if (const auto* synced = std::get_if<Synced>(&input)) {
       process().synced_number = synced->persist_number;
+      process().disk_progress_at = now;
+    } else if (std::holds_alternative<PartlySynced>(input)) {
+      process().disk_progress_at = now;
+    } else if (std::holds_alternative<LeaderAnswered>(input)) {
+      process().tested_since = kNever;
     } else if (const auto* storage = std::get_if<StorageFull>(&input)) {
       process().is_full = storage->full;
     } else if (const auto* gone = std::get_if<PeerGone>(&input)) {
       if (gone->node.value() <= nodes_.size()) peer(gone->node).gone_at = now;
+      step_.frees_follower |= gone->node == raft.leader() || inputs.size() > 1;
     }
     step_.proposal_count += std::holds_alternative<Propose>(input) ? 1 : 0;
     if (step_.led) count_answers();
@@ -99,7 +106,8 @@ void RaftLemmas::before_raft_step(const Raft& raft, Time now, std::span<const In
                                                             append->lease,
                                                             append->repair,
                                                             append->repair_index,
-                                                            {}}};
+                                                            {},
+                                                            append->releases}};
 }
 
 void RaftLemmas::hear(const Received& received) {
@@ -125,6 +133,7 @@ void RaftLemmas::hear(const Received& received) {
   };
   const auto hear_request = [&](const auto& request, bool brings_entries) {
     if (request.term < step_.heard_term || request.term < heard.term) return;
+    step_.leader_term = request.term;
     if (brings_entries) {
       step_.lease = request.lease;
       step_.lease_term = request.term;
@@ -151,6 +160,7 @@ void RaftLemmas::hear(const Received& received) {
     hear_stamp(*piece_answer, piece_answer->round > 0);
   } else if (const auto* append = std::get_if<AppendRequest>(&received.message)) {
     hear_request(*append, !append->entries.empty());
+    step_.frees_follower |= append->releases && append->term >= heard.term;
     const bool is_for_repair = raft.is_repairing() && append->repair == raft.repair_id();
     if (is_for_repair && append->term == heard.asked_term &&
         std::ranges::count(heard.repair_indexes, append->repair_index) == 0) {
@@ -167,6 +177,7 @@ void RaftLemmas::hear_answer(NodeId from, const AppendReply& reply) {
   Peer& follower = peer(from);
   follower.was_full |= reply.full;
   if (reply.sent_at == follower.answered) follower.level = reply.feature_level;
+  if (reply.success && reply.match_index < reply.prev_log_index) follower.unsynced_at = step_.now;
   // An answer to an older request may be from before the damage.
   if (reply.sent_at < follower.damage_heard_at) return;
   const bool is_news =
@@ -239,6 +250,8 @@ void RaftLemmas::after_raft_step(const Raft& raft, const Output& output) {
   if (committed_index() > step_.committed_by_any) check_first_commit();
   if (!output.reads_ready.empty() || !output.reads_refused.empty()) check_reads(output);
   if (raft.hard_state() != step_.hard_state) check_vote();
+  check_loyalty(output);
+  if (step_.led && !raft.is_leader() && raft.term() == evidence().term) check_step_down();
   if (raft.term() != evidence().term) {
     const Evidence old = std::move(evidence());
     begin_term(raft.term());
@@ -248,11 +261,13 @@ void RaftLemmas::after_raft_step(const Raft& raft, const Output& output) {
     evidence().repair_indexes = old.repair_indexes;
     evidence().is_successor = only_message<TimeoutNow>() != nullptr;
   }
+  record_office(output);
   record_output(output);
   check_disk_beliefs();
   check_known_leases();
   if (raft.is_leader()) {
     check_leader_beliefs(output);
+    check_stay();
   } else {
     check_follower_beliefs();
     check_candidate_beliefs();

@@ -1,10 +1,11 @@
 // RaftLemmas checks the steps of Raft's proof, and so finds a bug before it has done any harm. It
-// sees every input and output of Raft::step(), at all three levels. There are three kinds of rules:
+// sees every input and output of Raft::step(), at all three levels. There are four kinds of rules:
 //
 // - beliefs.cpp: If a node believes this, what must be true in the world, and which message or sync
 //   justifies it? And what if a read came now?
 // - messages.cpp: Every message says what its sender really has.
 // - duties.cpp: What Raft allows and requires has been done by the end of the step.
+// - office.cpp: A leader is neither replaced without a cause, nor does it stay if it is useless.
 //
 // lemmas.cpp collects the evidence: what each node has been told in its current term. The rules
 // assume that no message is forged.
@@ -66,6 +67,7 @@ class RaftLemmas : public RaftTheorems {
     std::pair<SnapshotId, uint64_t> piece;
     Time piece_begun_at;
     Time gone_at = Time::min();
+    Time unsynced_at = Time::min();  // when it last said that entries wait for its disk
   };
   // What one process has heard and said in its current term.
   struct Evidence {
@@ -78,6 +80,8 @@ class RaftLemmas : public RaftTheorems {
     Time confirmed_until = Time::min();  // a quorum has answered a message of this time or later
     std::vector<Time> appended_at;       // for each entry of its term
     Time leases_end_at = Time::min();    // of older leaders
+    Time committed_at = kNever;          // or elected
+    Time outrun_since = kNever;          // its disk has lacked committed entries
     bool has_handed_over = false;
     bool is_successor = false;  // the leader before it has handed over
     // As a follower: the newest request of any leader, and what this node has not answered yet.
@@ -87,6 +91,9 @@ class RaftLemmas : public RaftTheorems {
     std::vector<LogIndex> repair_indexes;  // for its own repair
     LogIndex unacknowledged;
     uint64_t unanswered_round = 0;
+    // Its leader, and when that has last given it a reason to stay.
+    NodeId leader;
+    Time leader_heard_at = Time::min();
   };
   struct Read {
     uint64_t context;
@@ -98,6 +105,8 @@ class RaftLemmas : public RaftTheorems {
     std::deque<Read> reads;  // that have no answer yet
     uint64_t synced_number = 0;
     uint64_t reset_number = 0;  // of the last write that replaces the whole log
+    Time disk_progress_at = Time::min();
+    Time tested_since = kNever;  // without an answer of a leader
     bool is_full = false;
     // It has refused a candidate for its log alone, and has neither campaigned nor found a leader.
     bool blocks_election = false;
@@ -135,7 +144,9 @@ class RaftLemmas : public RaftTheorems {
     // The lease that has come with entries or a snapshot of `lease_term`.
     Duration lease{};
     Term lease_term;
-    Term handed_over_term;  // the newest in a TimeoutNow
+    Term handed_over_term;        // the newest in a TimeoutNow
+    Term leader_term;             // the newest in a request of a leader
+    bool frees_follower = false;  // it is released, or hears that its leader has ended
   };
 
   // Reports a violation unless the rule `holds`. The text begins with the name of the node.
@@ -215,6 +226,13 @@ class RaftLemmas : public RaftTheorems {
   void check_follower_duties(const Output& output);
   void check_leader_duties(const Output& output);
   void check_duties_to(const Progress& progress, const Output& output);
+
+  // ---- office.cpp
+  void check_loyalty(const Output& output);
+  void check_step_down();
+  void check_stay();
+  void check_release(NodeId to);
+  void record_office(const Output& output);
 
   std::vector<Process> processes_;  // by host
   // The newest term whose leader has asked another node to take over, which ends all leases so far.

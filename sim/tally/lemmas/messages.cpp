@@ -21,13 +21,17 @@ void RaftLemmas::check_message(NodeId to, const VoteRequest& request) {
           "asks {} for its vote in term {} with a log that ends at entry {} of term {}", to,
           request.term, request.last_log_index, request.last_log_term);
   require(request.transfer == (only_message<TimeoutNow>() != nullptr && !request.pre_vote),
-          kBeliefs, "a request for a vote is not true",
+          Oracle::kLeadership, "a node takes over although no leader has asked it to",
           "is wrong about whether its leader has asked it to campaign in term {}", request.term);
 }
 
 void RaftLemmas::check_message(NodeId to, const VoteReply& reply) {
   require(!reply.abstains || step_.was_repairing, kBeliefs, "a whole node abstains",
           "tells {} that it is damaged", to);
+  const auto* request = only_message<VoteRequest>();
+  require(request == nullptr || reply.sent_at == request->sent_at, kBeliefs,
+          "an answer confirms a request that has not arrived",
+          "does not tell {} which request for a vote it answers", to);
 }
 
 void RaftLemmas::check_message(NodeId to, const AppendRequest& request) {
@@ -42,6 +46,7 @@ void RaftLemmas::check_message(NodeId to, const AppendRequest& request) {
           "sends {} an append after entry {} with commit index {}", to, request.prev_log_index,
           request.commit_index);
   check_request(to, request.term, request.sent_at, request.lease);
+  if (request.releases) check_release(to);
   Peer& follower = peer(to);
   // Only an answer or a heartbeat lets a leader say the same again.
   const bool is_heartbeat_due = step_.now >= step_.heartbeat_due_at || !step_.led ||

@@ -187,15 +187,6 @@ class TallyPlanner final : public Planner {
  public:
   explicit TallyPlanner(bool has_server_level) : has_server_level_(has_server_level) {}
 
-  std::optional<std::string> adapt(const Subject& /*subject*/,
-                                   Scenario& /*built_in*/) const override {
-    return std::nullopt;
-  }
-  std::optional<std::string> misfit_of(const Subject& /*subject*/,
-                                       const Fault& /*fault*/) const override {
-    return std::nullopt;
-  }
-
   // Without a scenario, one seed in four of the node level varies a file of scenarios/.
   std::optional<Scenario> choose(const Subject& /*subject*/, const Scenario& scenario,
                                  const Params& assigned, uint64_t seed) const override {

@@ -360,7 +360,6 @@ void ServerHost::on_gone(size_t position, NodeId peer) {
   const size_t group = group_at(env_.params, position);
   handovers_[group].on_gone(peer, clock());
   if (!is_watched(group)) return;
-  oracles_.on_gone(*this, peer);
   if (MessageNarrator* messages = narrator_of(env_.network)) {
     messages->narrator().add_cause(
         *this, fmt::format("notices that n{} refuses connections", peer.value()));
