@@ -233,6 +233,10 @@ void Requests::admit_read(Endpoint client, ClientRequest&& request, bool can_con
   if (auto* query = std::get_if<QueryRequest>(&request.operation)) read.query = std::move(*query);
   const bool has_token = read.query && read.query->at_least.index != LogIndex(0);
   if (has_token && has_applied(read.query->at_least)) return answer_read(read);
+  // A follower's test must not wait for a quorum, or for the disks (see test_leader()).
+  if (request.forwarded && request.request_id == 0) {
+    return answer_failure(client, 0, Outcome::kRejected, Reason::kBadRequest);
+  }
   if (!can_confirm) {
     if (!try_answer_stale(read)) answer_refused(client, request.request_id);
     return;
@@ -314,7 +318,7 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
   node_.send(endpoint_of(leader), std::move(request));
 }
 
-// The test is a query, because leaders of all releases answer one at once if they have applied the
+// The test is a query, because leaders of release 0.8.0 answer one at once if they have applied the
 // entry that it names. A refusal is as good as any other answer.
 //
 // It is as large as the requests that wait. A smaller one might pass where they do not, and a

@@ -55,7 +55,8 @@ void Raft::check_service() {
       [&](NodeId voter) { return voter != config_.id && releases(*own.find(voter)); });
   // Followers of release 0.8.0 ignore that. So during an update, the leader must guess.
   const auto is_old = [&](const Progress& each) {
-    return each.feature_level && *each.feature_level < FeatureLevel::k4 && !is_silent(each);
+    const FeatureLevel knows_release = std::min(FeatureLevel::k4, config_.feature_level);
+    return each.feature_level.value_or(knows_release) < knows_release && !is_silent(each);
   };
   const auto is_awaited = [&](const Progress& each) {
     return members().is_voter(each.id) && !releases(each);
