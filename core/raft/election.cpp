@@ -42,8 +42,7 @@ void Raft::count_turn(NodeId node) {
 // answer, if only from `candidate`. A node that keeps crashing, or whose entries are lost, would
 // otherwise win one election after the other: it is the first to ask, and has the longest log.
 bool Raft::has_had_its_turn(NodeId candidate) const {
-  return do_tried_nodes_wait_ && std::ranges::count(tried_nodes_, candidate) > 0 &&
-         may_campaign() && members().is_voter(candidate);
+  return do_tried_nodes_wait_ && std::ranges::count(tried_nodes_, candidate) > 0 && may_campaign();
 }
 
 void Raft::start_election(bool transfer) {
@@ -72,6 +71,10 @@ void Raft::request_votes(bool pre_vote, bool transfer) {
     if (member.id != config_.id && members().is_voter(member.id)) {
       send_when_state_durable(member.id, request);
     }
+  }
+  // The voters that this node knows may all be gone, and a tried node must not wait for ever.
+  for (const NodeId tried : tried_nodes_) {
+    if (pre_vote && !members().is_voter(tried)) send_when_state_durable(tried, request);
   }
 }
 
@@ -209,10 +212,10 @@ void Raft::on_vote_reply(NodeId from, const VoteReply& reply) {
                                 .granted = true,
                                 .sent_at = reply.sent_at});
   }
-  if (!members().is_voter(from)) return;
   const Time sent_at = std::min(reply.sent_at.value_or(now_), now_);
   const bool is_current = reply.pre_vote && asks_for_pre_votes() && sent_at >= asks_since_;
   if (is_current) do_tried_nodes_wait_ = false;
+  if (!members().is_voter(from)) return;
   const bool awaited = reply.pre_vote ? is_current && reply.term == term() + 1
                                       : role_ == Role::kCandidate && reply.term == term();
   if (!reply.granted) return;

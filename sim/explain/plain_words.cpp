@@ -70,6 +70,7 @@ constexpr PlainWords kExcuseWords[] = {
     {"forgotten_vote_waits", "a node that had lost its vote had to wait for other nodes"},
     {"stranded_node", "a node could not be repaired without other nodes"},
     {"further_node_healed", "a further node was healed, so that the cluster could recover"},
+    {"second_turn", "a healthy majority got time for one more election"},
     {"backlog", "the nodes got more time to work off a backlog"},
     {"late_transfer", "the nodes got more time after a late leadership transfer"},
     {"safety_phase_extended", "the clients had almost no answers, and got more time"},

@@ -57,8 +57,7 @@ int64_t outage_ms_max(const Params& params, int64_t outsider_count) {
                           10 * params.raft().election_timeout_ms() + 24 * round_us(params) / 1000;
   // The timeouts of connections do not depend on the election timeout.
   const int64_t reconnect_ms = is_server_level(params) ? 5000 : 0;
-  // Each outsider may get a turn, and one of them a second by chance, before the majority does.
-  return (outsider_count + 2) * turn_ms + reconnect_ms;
+  return (outsider_count + 1) * turn_ms + reconnect_ms;
 }
 
 int64_t attempt_us_min(const Params& params) {

@@ -17,7 +17,7 @@ int64_t entries_per_round(const Params& params);
 int64_t pace_ms(const Params& params);
 
 // How long a healthy majority may leave its clients without service, if so many nodes are outside
-// it (see sim/tally/majority_oracle.h).
+// it, and each gets one turn as the leader (see sim/tally/majority_oracle.h).
 int64_t outage_ms_max(const Params& params, int64_t outsider_count);
 
 // The time that a client must give one attempt, because it gives up its handshake with it.

@@ -444,6 +444,7 @@ void LivenessPhase::on_deadline() {
     return set_goal(Goal::kCommitTestCommand);
   }
   if (goal_ != Goal::kKeepLeader && record_gaps()) {
+    env_.oracles.excuse(excuse::kBacklog, "a follower is closing its gap, and gets more time");
     deadline_ = env_.queue.now() + progress_time_max();
     env_.queue.push(deadline_, EventKind::kPhase, 0);
     return;

@@ -158,8 +158,13 @@ void MajorityOracle::judge(const std::vector<NodeId>& majority) {
     add_to_list(names, ", ", fmt::format("n{}", node.value()));
   }
   CHECK(suspicion_->failed_at <= since && since <= looked_at_);
-  if (looked_at_ - since <= ms(outage_ms_max(params, params.nodes() - std::ssize(majority))))
-    return;
+  const int64_t outsider_count = params.nodes() - std::ssize(majority);
+  if (looked_at_ - since <= ms(outage_ms_max(params, outsider_count))) return;
+  if (looked_at_ - since <= ms(outage_ms_max(params, outsider_count + 1))) {
+    if (std::exchange(suspicion_->is_excused, true)) return;
+    return cluster_.oracles().excuse(excuse::kSecondTurn,
+                                     names + " get time for one more election");
+  }
   const Host* leader = cluster_.leader();
   cluster_.oracles().violate(
       Oracle::kService, "a healthy majority does not serve",

@@ -47,6 +47,7 @@ class MajorityOracle {
     // Later entries are no catching up, because clients and leaders add them in vain.
     LogIndex last_index;
     HostSet fit = 0;
+    bool is_excused = false;
     std::vector<Watched> hosts = {};
   };
 

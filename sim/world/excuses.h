@@ -57,7 +57,10 @@ inline constexpr std::string_view kFurtherNodeHealed = "further_node_healed";
 inline constexpr std::string_view kForgottenVoteWaits = "forgotten_vote_waits";
 // A node knows none of the running members, so it has nobody whom it could trust.
 inline constexpr std::string_view kStrandedNode = "stranded_node";
-// The leader is still committing what clients have sent, so it gets one more deadline.
+// A node outside a healthy majority may have led twice, which chance can bring about.
+inline constexpr std::string_view kSecondTurn = "second_turn";
+// The leader is still committing what clients have sent, so it gets one more deadline. So does a
+// follower that has come closer to it than ever.
 inline constexpr std::string_view kBacklog = "backlog";
 // A transfer that was ordered before the faults ended has replaced the leader after them.
 inline constexpr std::string_view kLateTransfer = "late_transfer";

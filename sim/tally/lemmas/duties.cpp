@@ -186,10 +186,12 @@ void RaftLemmas::check_follower_duties(const Output& output) {
   if (request == nullptr) return;
   const NodeId leader = only_sender();
   const bool is_answered = message_to<AppendReply>(leader, output) != nullptr;
-  if (request->term < raft.term()) {
+  if (request->term < step_.hard_state.term) {
     return require(is_answered, kDuties, "an old leader is not told",
                    "does not tell {} that its term {} is over", leader, request->term);
   }
+  // A sole voter that its leader has released elects itself at once.
+  if (raft.term() > request->term && raft.members().has_quorum({raft.id()})) return;
   require(raft.leader() == leader &&
               (raft.election_deadline() >= step_.now + raft.config().election_timeout_min ||
                request->releases || raft.doubts_leader()),

@@ -18,9 +18,9 @@ constexpr int64_t kHandoverPaces = 3;
 
 int64_t minority_of(const Params& params) { return (params.nodes() - params.spares() - 1) / 2; }
 
-// The oracle's time begins only when a write has failed.
+// The oracle's time begins only when a write has failed, and it excuses one more turn.
 int64_t lasting_ms(const Params& params) {
-  return outage_ms_max(params, minority_of(params) + params.spares()) +
+  return outage_ms_max(params, minority_of(params) + params.spares() + 1) +
          params.raft().request_timeout_ms() + (kHandoverPaces + 6) * pace_ms(params);
 }
 

@@ -255,7 +255,7 @@ TEST_F(ServerLevelTest, LastingFaultsOutlastTheOraclesPatienceAtBothLevels) {
       if (!make_run_spec(swarm_scenario(), seed, {level}, spec).empty()) continue;
       if (!spec.variation_of.empty()) continue;
       for (const Fault& fault : spec.plan) {
-        if (fault.duration_ms() > outage_ms_max(spec.params, 1)) kinds.insert(fault.kind());
+        if (fault.duration_ms() > outage_ms_max(spec.params, 2)) kinds.insert(fault.kind());
       }
     }
     for (const FaultKind kind :
