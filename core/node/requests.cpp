@@ -22,8 +22,6 @@ constexpr int kDummyReadTimeouts = 10;
 // are down.
 constexpr int kNoMajorityTimeouts = 5;
 
-// The largest request that tests the link to the leader is too large even for a jumbo frame.
-constexpr size_t kTestBytesMax = 10'000;
 // About what a request takes beside its command or query.
 constexpr size_t kRequestBytes = 48;
 
@@ -311,8 +309,8 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
   if (const auto* read = std::get_if<QueryRequest>(&request.operation)) bytes += read->query.size();
   forwards_.push_back({next_context_, client, request.request_id,
                        node_.now + node_.config.request_timeout,
-                       is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown, bytes});
-  node_.inputs.emplace_back(Forwarded{});
+                       is_read(request) ? Outcome::kNotApplied : Outcome::kUnknown});
+  node_.inputs.emplace_back(Forwarded{bytes});
   request.request_id = next_context_++;
   request.forwarded = true;
   node_.send(endpoint_of(leader), std::move(request));
@@ -320,14 +318,9 @@ void Requests::forward(Endpoint client, ClientRequest&& request) {
 
 // The test is a query, because leaders of release 0.8.0 answer one at once if they have applied the
 // entry that it names. A refusal is as good as any other answer.
-//
-// It is as large as the requests that wait. A smaller one might pass where they do not, and a
-// larger one might jam a link that loses only large packets.
-void Requests::test_leader() {
-  size_t bytes = node_.raft->proves_links() ? kTestBytesMax : 1;
-  for (const Forward& forward : forwards_) bytes += forward.bytes;
+void Requests::test_leader(size_t bytes) {
   const LogIndex applied = node_.state.applied_index();
-  QueryRequest test{.query = std::string(std::min(bytes, kTestBytesMax), '\0'),
+  QueryRequest test{.query = std::string(std::max<size_t>(bytes, 1), '\0'),
                     .at_least = {term_of(applied), applied}};
   node_.send(endpoint_of(node_.raft->leader()),
              ClientRequest{.forwarded = true, .operation = std::move(test)});
@@ -425,7 +418,7 @@ void Requests::handle_raft_output(const Output& output) {
   const Raft& raft = *node_.raft;
   window_.after_step(node_.now, raft.is_leader() ? raft.term() : Term(0), raft.log(),
                      raft.commit_index());
-  if (output.must_test_leader) test_leader();
+  if (output.must_test_leader) test_leader(output.test_bytes);
   if (!has_waiting()) return;
   if (output.lost_leadership || !output.refused.empty()) {
     refuse_queued(kNever, output.lost_leadership ? Reason::kNotLeader : Reason::kTransfer);

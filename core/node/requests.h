@@ -144,7 +144,6 @@ class Requests {
     uint64_t request_id;
     Time deadline;
     Outcome outcome_without_answer;  // a read changes nothing, so only a write's is unknown
-    size_t bytes;                    // about those of its message
   };
 
   std::string command_error(std::string_view command) const;
@@ -166,7 +165,7 @@ class Requests {
   void answer_write(Endpoint client, uint64_t request_id, const Answer& result);
   bool lacks_disk_room() const;
   void forward(Endpoint client, ClientRequest&& request);
-  void test_leader();
+  void test_leader(size_t bytes);
   void fail_old_leader_requests();
   void note_answer(const Answer& answer);
   void answer(Endpoint client, uint64_t request_id, const Answer& answer, Duration age = {},

@@ -67,6 +67,7 @@ void Raft::request_votes(bool pre_vote, bool transfer) {
   request.last_log_term = log_.last_term();
   request.transfer = transfer;
   request.sent_at = now_;
+  request.forwarded_bytes = forwarded_.at(now_);
   for (const Member& member : members().all()) {
     if (member.id != config_.id && members().is_voter(member.id)) {
       send_when_state_durable(member.id, request);
@@ -130,7 +131,7 @@ void Raft::on_vote_request(NodeId from, const VoteRequest& request) {
   }
   if (is_repairing()) return abstain(from, request);
   if (!request.transfer && has_other_live_leader(from)) {
-    if (pre_vote) on_challenge();
+    if (pre_vote) on_challenge(request);
     return refuse(
         pre_vote ? NoteKind::pre_vote_refused_leader_alive : NoteKind::vote_refused_leader_alive, 0,
         0);

@@ -23,6 +23,11 @@ constexpr int kStandBackTimeouts = 60;
 // A follower doubts its leader after this many tests without any answer, a timeout apart. Slow
 // disks cannot explain that, because the answer to a test needs no disk.
 constexpr uint64_t kUnansweredTests = 2;
+// A test is as large as what was forwarded at once within this many timeouts. A smaller one might
+// pass where requests do not, and a larger one might jam a link that loses only large packets.
+constexpr int kTestSizeTimeouts = 6;
+// This is too large even for a jumbo frame.
+constexpr uint64_t kTestBytesMax = 10'000;
 
 }  // namespace
 
@@ -124,6 +129,11 @@ bool Raft::would_replace_leader() const {
   return doubts_leader() || (is_released_ && leader_ != kNoNode);
 }
 
+void Raft::on_forwarded(uint64_t bytes) {
+  forwarded_.raise(bytes, now_, kTestSizeTimeouts * config_.election_timeout_min);
+  await_answer();
+}
+
 // Makes this follower test its leader soon, unless an answer arrives.
 void Raft::await_answer() {
   if (test_due_at_ != kNever || leader_ == kNoNode || is_leader()) return;
@@ -141,6 +151,8 @@ void Raft::test_leader() {
   if (proves_links()) await_answer();
   if (leader_ == kNoNode || now_ < test_due_at_) return;
   out_->must_test_leader = true;
+  const uint64_t bytes = std::max(forwarded_.at(now_), forwarded_by_others_.at(now_));
+  out_->test_bytes = proves_links() ? kTestBytesMax : std::min(bytes, kTestBytesMax);
   ++test_count_;
   test_due_at_ = kNever;
   await_answer();
@@ -148,7 +160,9 @@ void Raft::test_leader() {
 
 // Another node wants to replace a leader that this node thinks alive. A follower without clients
 // would never notice what that node has noticed, so it tests the leader too.
-void Raft::on_challenge() {
+void Raft::on_challenge(const VoteRequest& request) {
+  forwarded_by_others_.raise(request.forwarded_bytes, now_,
+                             kTestSizeTimeouts * config_.election_timeout_min);
   if (is_leader()) {
     leadership_->challenged_at = now_;
   } else if (test_count_ == 0) {

@@ -89,6 +89,7 @@ void Output::clear() {
   snapshot_pieces.clear();
   must_restore_snapshot = false;
   must_test_leader = false;
+  test_bytes = 0;
   lost_leadership = false;
   deadline = kNever;
   notes.clear();
@@ -129,6 +130,7 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
   now_ = now;
   out_ = &out;
   out.clear();
+  uint64_t forwarded_bytes = 0;
   for (Input& input : inputs) {
     if (auto* received = std::get_if<Received>(&input)) {
       on_received(*received);
@@ -148,8 +150,8 @@ void Raft::step(Time now, std::span<Input> inputs, Output& out) {
       on_transfer(*transfer);
     } else if (auto* gone = std::get_if<PeerGone>(&input)) {
       on_peer_gone(gone->node);
-    } else if (std::holds_alternative<Forwarded>(input)) {
-      await_answer();
+    } else if (const auto* forwarded = std::get_if<Forwarded>(&input)) {
+      on_forwarded(forwarded_bytes += forwarded->bytes);
     } else if (std::holds_alternative<LeaderAnswered>(input)) {
       trust_leader();
     } else if (std::holds_alternative<PartlySynced>(input)) {

@@ -219,7 +219,9 @@ struct ChangeMembers {
   std::vector<Member> members;
 };
 // Reports that this follower has forwarded a request to its leader.
-struct Forwarded {};
+struct Forwarded {
+  uint64_t bytes = 0;  // about those of its message
+};
 // Reports an answer to a forwarded request, or to a test (see Output::must_test_leader).
 struct LeaderAnswered {};
 // An event for Raft::step() to handle. Timeouts need no event: just call step() at
@@ -305,8 +307,9 @@ struct Output {
   // entry, it must replace the content of the state machine with the content of this snapshot.
   bool must_restore_snapshot = false;
 
-  // True: the caller must send the leader a request that it can answer at once.
+  // True: the caller must send the leader a request of `test_bytes`, which it can answer at once.
   bool must_test_leader = false;
+  uint64_t test_bytes = 0;
   // True: this node was the leader and lost its leadership in this step.
   bool lost_leadership = false;
   // The caller must call step() again at this time at the latest, even if there is no input.
@@ -377,8 +380,6 @@ class Raft {
   uint64_t priority() const {
     return now_ < stands_back_until_ || must_prove_links_ || doubts_leader() ? 0 : priority_;
   }
-  // True if this node gets its priority back with the leader's next answer. Its tests are large.
-  bool proves_links() const { return must_prove_links_ && now_ >= stands_back_until_; }
 
   const RaftConfig& config() const { return config_; }
   NodeId id() const { return config_.id; }
@@ -568,6 +569,17 @@ class Raft {
     }
   };
 
+  // The largest of some recent sizes.
+  struct RecentSize {
+    uint64_t bytes = 0;
+    Time until = Time::min();
+
+    uint64_t at(Time now) const { return now < until ? bytes : 0; }
+    void raise(uint64_t to, Time now, Duration lifetime) {
+      if (to >= at(now)) *this = {to, now + lifetime};
+    }
+  };
+
   // ---- Functions for all roles, defined in raft.cpp
   void on_received(Received& received);
   void on_synced(uint64_t persist_number);
@@ -627,10 +639,13 @@ class Raft {
   void give_way(NoteKind why);
   void stand_back();
   bool would_replace_leader() const;
+  // True if this node gets its priority back with the leader's next answer.
+  bool proves_links() const { return must_prove_links_ && now_ >= stands_back_until_; }
+  void on_forwarded(uint64_t bytes);
   void await_answer();
   void trust_leader();
   void test_leader();
-  void on_challenge();
+  void on_challenge(const VoteRequest& request);
   bool is_voted_out() const;
 
   // ---- What a follower does, defined in follower.cpp
@@ -804,6 +819,9 @@ class Raft {
   Time test_due_at_ = kNever;
   // The tests since the last answer in this term.
   uint64_t test_count_ = 0;
+  // What this node, and what others that ask for pre-votes, have forwarded at once.
+  RecentSize forwarded_;
+  RecentSize forwarded_by_others_;
   // See AppendRequest::releases.
   bool is_released_ = false;
   // The heartbeat number and the send time of the leader's newest SnapshotRequest. The reply must

@@ -45,6 +45,7 @@ const wire::VoteRequest& fill(const VoteRequest& from, wire::VoteRequest& to) {
   to.set_last_log_index(from.last_log_index.value());
   to.set_last_log_term(from.last_log_term.value());
   to.set_transfer(from.transfer);
+  to.set_forwarded_bytes(from.forwarded_bytes);
   if (from.sent_at) to.set_sent_at_ns(to_wire(*from.sent_at));
   return to;
 }
@@ -258,6 +259,7 @@ std::string_view read(const wire::VoteRequest& from, VoteRequest& to) {
   to.last_log_index = LogIndex(from.last_log_index());
   to.last_log_term = Term(from.last_log_term());
   to.transfer = from.transfer();
+  to.forwarded_bytes = from.forwarded_bytes();
   to.sent_at = from.has_sent_at_ns() ? std::optional(from_wire(from.sent_at_ns())) : std::nullopt;
   return {};
 }
@@ -460,7 +462,10 @@ size_t encode_body(const Message& message, std::string& out, uint16_t version) {
   switch (static_cast<WireType>(wire_type(message))) {
     case WireType::kVoteRequest: {
       VoteRequest request = std::get<VoteRequest>(message);
-      if (version < 15) request.sent_at.reset();
+      if (version < 15) {
+        request.sent_at.reset();
+        request.forwarded_bytes = 0;
+      }
       return append_body<wire::VoteRequest>(request, out);
     }
     case WireType::kVoteReply: {

@@ -29,6 +29,9 @@ struct VoteRequest {
   bool transfer = false;
   // When the candidate has asked, by its own clock. Release 0.8.0 neither sends nor repeats it.
   std::optional<Time> sent_at = {};
+  // The most that the candidate has lately forwarded to its leader at once. A receiver that still
+  // follows this leader tests it with as many bytes.
+  uint64_t forwarded_bytes = 0;
 };
 
 // The answer to a VoteRequest.

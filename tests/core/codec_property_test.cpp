@@ -149,7 +149,8 @@ Message any_message() {
                          .last_log_index = LogIndex(*numbers()),
                          .last_log_term = Term(*numbers()),
                          .transfer = *rc::gen::arbitrary<bool>(),
-                         .sent_at = any_stamp()};
+                         .sent_at = any_stamp(),
+                         .forwarded_bytes = *numbers()};
     case 1:
       return VoteReply{.term = Term(*numbers()),
                        .pre_vote = *rc::gen::arbitrary<bool>(),
@@ -170,7 +171,8 @@ Message any_message() {
 // if the encoder forgets a field, two messages that differ only in that field get the same bytes.
 bool same(const VoteRequest& a, const VoteRequest& b) {
   return a.term == b.term && a.pre_vote == b.pre_vote && a.last_log_index == b.last_log_index &&
-         a.last_log_term == b.last_log_term && a.transfer == b.transfer && a.sent_at == b.sent_at;
+         a.last_log_term == b.last_log_term && a.transfer == b.transfer &&
+         a.forwarded_bytes == b.forwarded_bytes && a.sent_at == b.sent_at;
 }
 bool same(const VoteReply& a, const VoteReply& b) {
   return a.term == b.term && a.pre_vote == b.pre_vote && a.granted == b.granted &&

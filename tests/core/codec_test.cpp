@@ -183,6 +183,7 @@ TEST(Codec, AnOlderWireVersionOmitsNewerFields) {
 TEST(Codec, Version14HasNoTimesOfVotesAndNoRelease) {
   VoteRequest request;
   request.sent_at = Time();
+  request.forwarded_bytes = 1;
   AppendRequest append;
   append.releases = true;
   const std::pair<Message, Message> pairs[] = {

@@ -272,6 +272,29 @@ TEST_F(RaftRareInput, APreVoteFromBeforeTheLastLeaderDoesNotCount) {
   EXPECT_EQ(raft.term(), Term(2));
 }
 
+TEST_F(RaftRareInput, ATestIsAsLargeAsWhatWasLatelyForwardedAtOnce) {
+  const auto next_test_bytes = [&] {
+    do {
+      now += 500ms;
+      receive(2, append(1, {}));
+    } while (!out.must_test_leader);
+    return out.test_bytes;
+  };
+  receive(2, append(1, {}));
+  Input batch[] = {Forwarded{300}, Forwarded{400}};
+  raft.step(now, batch, out);
+  step(Forwarded{500});
+  EXPECT_EQ(next_test_bytes(), 700U);
+  receive(3, VoteRequest{.term = Term(2),
+                         .pre_vote = true,
+                         .last_log_index = {},
+                         .last_log_term = {},
+                         .forwarded_bytes = UINT64_MAX});
+  EXPECT_EQ(next_test_bytes(), 10'000U);
+  now += 6s;
+  EXPECT_EQ(next_test_bytes(), 0U);
+}
+
 // A restored cluster begins a thousand terms after its last entry.
 TEST(RaftRestart, ACandidateFarAheadOfItsLogWaitsNoLongerThanOthers) {
   const Raft raft({.id = NodeId(1), .voters = {NodeId(1), NodeId(2)}}, {Term(1002), NodeId(1)}, {},

@@ -132,7 +132,9 @@ void RaftLemmas::hear(const Received& received) {
     return true;
   };
   const auto hear_request = [&](const auto& request, bool brings_entries) {
-    if (request.term < step_.heard_term || request.term < heard.term) return;
+    // A node that postpones its repair takes no note of the terms in answers.
+    const Term newest = step_.was_postponed ? step_.leader_term : step_.heard_term;
+    if (request.term < newest || request.term < heard.term) return;
     step_.leader_term = request.term;
     if (brings_entries) {
       step_.lease = request.lease;
