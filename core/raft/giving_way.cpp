@@ -25,7 +25,7 @@ constexpr int kStandBackTimeouts = 60;
 constexpr uint64_t kUnansweredTests = 2;
 // A test is as large as what was forwarded at once within this many timeouts. A smaller one might
 // pass where requests do not, and a larger one might jam a link that loses only large packets.
-constexpr int kTestSizeTimeouts = 6;
+constexpr int kTestSizeTimeouts = 10;
 // This is too large even for a jumbo frame.
 constexpr uint64_t kTestBytesMax = 10'000;
 

@@ -569,14 +569,14 @@ class Raft {
     }
   };
 
-  // The largest of some recent sizes.
+  // The largest of some recent sizes. A smaller one replaces it after half of its lifetime.
   struct RecentSize {
     uint64_t bytes = 0;
     Time until = Time::min();
 
     uint64_t at(Time now) const { return now < until ? bytes : 0; }
     void raise(uint64_t to, Time now, Duration lifetime) {
-      if (to >= at(now)) *this = {to, now + lifetime};
+      if (to >= at(now + lifetime / 2)) *this = {to, now + lifetime};
     }
   };
 

@@ -291,7 +291,11 @@ TEST_F(RaftRareInput, ATestIsAsLargeAsWhatWasLatelyForwardedAtOnce) {
                          .last_log_term = {},
                          .forwarded_bytes = UINT64_MAX});
   EXPECT_EQ(next_test_bytes(), 10'000U);
-  now += 6s;
+  now += 7s;
+  step(Forwarded{100});
+  now += 3s;
+  EXPECT_EQ(next_test_bytes(), 100U);
+  now += 7s;
   EXPECT_EQ(next_test_bytes(), 0U);
 }
 
