@@ -329,9 +329,11 @@ void Requests::test_leader(size_t bytes) {
 // Handles the leader's answer to a request from this node. Answers from an earlier leader are
 // ignored, because fail_old_leader_requests() has already failed their requests.
 void Requests::on_leader_answer(Endpoint from, const ClientResponse& response) {
-  // Even a late answer ends a doubt. A read index does not, because small messages may still pass.
-  if ((response.request_id & kReadsBit) == 0 && !is_client(from))
-    node_.inputs.emplace_back(LeaderAnswered{});
+  // Small messages may pass where large ones do not. So a read index says nothing about the link,
+  // and once there is a test, only its answer counts, however late.
+  const bool is_telling =
+      node_.raft->awaits_test() ? response.request_id == 0 : (response.request_id & kReadsBit) == 0;
+  if (is_telling && !is_client(from)) node_.inputs.emplace_back(LeaderAnswered{});
   if (response.request_id == 0) return;
   if (from != endpoint_of(leader_)) {
     node_.note(NoteKind::forward_answer_late);

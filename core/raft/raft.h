@@ -222,7 +222,7 @@ struct ChangeMembers {
 struct Forwarded {
   uint64_t bytes = 0;  // about those of its message
 };
-// Reports an answer to a forwarded request, or to a test (see Output::must_test_leader).
+// Reports an answer to a test (see Output::must_test_leader), or else to a forwarded request.
 struct LeaderAnswered {};
 // An event for Raft::step() to handle. Timeouts need no event: just call step() at
 // Output::deadline, even if there are no inputs.
@@ -400,6 +400,8 @@ class Raft {
   // Returns true if the leader has long answered no request of this follower. The node keeps
   // following it, but helps to replace it. That succeeds only if a quorum agrees.
   bool doubts_leader() const;
+  // True if this follower has tested its leader, and has had no answer since.
+  bool awaits_test() const { return test_count_ > 0; }
   // Returns true if this leader has entries to commit, and has committed none for as long as it
   // waits for an answer.
   bool is_commit_overdue() const;
