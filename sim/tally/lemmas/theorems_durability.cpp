@@ -41,6 +41,9 @@ bool RaftTheorems::try_lose_entries(uint32_t host, const std::vector<Entry>& ent
   });
   if (!harmless) std::swap(terms, kept);
   nodes_[host].lost_write |= harmless;
+  // A repair may have ended on the disk just before, although the node has taken no step since.
+  uint64_t& needed = nodes_[host].committed_at_repair_start;
+  if (harmless && kept.size() >= needed) needed = std::min(needed, first - 1);
   return harmless;
 }
 
