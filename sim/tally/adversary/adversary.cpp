@@ -15,6 +15,14 @@ bool is_large(const Flight& flight) {
   return flight.type == APPEND || flight.type == SNAPSHOT_PIECE;
 }
 
+// Each entry counts as one byte.
+bool is_snapshot_due(const BareNode& node, const Params& params) {
+  const LogIndex covered = node.disk.snapshot ? node.disk.snapshot->last.index : LogIndex(0);
+  const auto count = static_cast<uint64_t>(params.raft().snapshot_bytes());
+  return node.raft().commit_index() >= covered + count && !node.has_snapshot_to_store() &&
+         node.raft().durable_index() > LogIndex(0);
+}
+
 }  // namespace
 
 uint64_t Adversary::pick(uint64_t bound) {
@@ -141,7 +149,7 @@ bool Adversary::choose_step() {
   if (flights.size() > kFlightsMax && latency_ == Duration(0)) {
     flights.erase(flights.begin() + static_cast<ptrdiff_t>(pick(kFlightsMax / 2)));
   }
-  std::array<std::pair<int64_t, Move::Kind>, 2 * kRaftLevelNodesMax> disk_work;
+  std::array<std::pair<int64_t, Move::Kind>, 3 * kRaftLevelNodesMax> disk_work;
   size_t work_count = 0;
   ByNode<bool> listens = {};
   for (int64_t id = 1; id <= arena_.node_count(); ++id) {
@@ -149,6 +157,9 @@ bool Adversary::choose_step() {
     if (holds_syncs_[id]) continue;
     if (arena_.node(id).is_writing()) disk_work[work_count++] = {id, Move::SYNC};
     if (arena_.node(id).has_snapshot_to_store()) disk_work[work_count++] = {id, Move::STORE};
+    if (is_snapshot_due(arena_.node(id), spec_.params)) {
+      disk_work[work_count++] = {id, Move::SNAPSHOT};
+    }
   }
   ready_.clear();
   for (size_t i = 0; i < flights.size();) {

@@ -206,7 +206,10 @@ void draw_raft_params(uint64_t seed, Params& params) {
   raft.set_lease_ms(drawer.chance("raft.lease_ms", 40) ? timeout_ms : 0);
   raft.set_deferral_us(drawer.chance("raft.deferral_us", 20) ? 100 * timeout_ms : 0);
   // Faults should also meet a snapshot that is half sent.
-  if (drawer.chance("has_small_pieces", 50)) raft.set_snapshot_piece_bytes(16384);
+  if (drawer.chance("has_small_pieces", 30)) raft.set_snapshot_piece_bytes(16384);
+  if (drawer.chance("has_eager_snapshots", 25)) {
+    raft.set_snapshot_bytes(drawer.between("raft.snapshot_bytes", 1, 3));
+  }
   if (!drawer.chance("has_slow_links", params.nodes() == 5 ? 30 : 8)) return;
   params.mutable_network()->set_latency_us_max(
       timeout_ms * drawer.one_of("network.latency_us_max", {150, 150, 600, 1500}));

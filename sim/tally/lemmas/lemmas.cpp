@@ -74,8 +74,8 @@ void RaftLemmas::before_raft_step(const Raft& raft, Time now, std::span<const In
     } else if (const auto* synced = std::get_if<Synced>(&input)) {
       process().synced_number = synced->persist_number;
       process().disk_progress_at = now;
-    } else if (std::holds_alternative<PartlySynced>(input)) {
-      process().disk_progress_at = now;
+    } else if (std::holds_alternative<PartlySynced>(input) && inputs.size() > 1) {
+      process().disk_progress_at = now;  // otherwise, record_office() checks it first
     } else if (std::holds_alternative<LeaderAnswered>(input)) {
       process().tested_since = kNever;
     } else if (const auto* storage = std::get_if<StorageFull>(&input)) {
@@ -159,7 +159,7 @@ void RaftLemmas::hear(const Received& received) {
   } else if (const auto* answer = std::get_if<AppendReply>(&received.message)) {
     if (hear_stamp(*answer, answer->repair == 0)) hear_answer(from, *answer);
   } else if (const auto* piece_answer = std::get_if<SnapshotReply>(&received.message)) {
-    hear_stamp(*piece_answer, piece_answer->round > 0);
+    if (hear_stamp(*piece_answer, piece_answer->round > 0)) peer(from).unsynced_at = step_.now;
   } else if (const auto* append = std::get_if<AppendRequest>(&received.message)) {
     hear_request(*append, !append->entries.empty());
     step_.frees_follower |= append->releases && append->term >= heard.term;

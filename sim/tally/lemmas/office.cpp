@@ -16,6 +16,17 @@ bool is_dispensable(const Raft& raft) {
 void RaftLemmas::record_office(const Output& output) {
   const Raft& raft = *raft_;
   Evidence& heard = evidence();
+  // A part of a long write shows that the disk does not hang.
+  Time& progress_at = process().disk_progress_at;
+  const bool was_idle =
+      process().synced_number + (output.persist.empty() ? 0 : 1) == output.persist_number;
+  if (only_input<PartlySynced>() != nullptr) {
+    require(was_idle || progress_at == Time::min() || progress_at == step_.now ||
+                raft.disk_time() == step_.now - progress_at,
+            Oracle::kDuties, "a node ignores its input", "takes no note of its disk's progress");
+    progress_at = step_.now;
+  }
+  if (was_idle && !output.persist.empty()) progress_at = step_.now;
   if (output.must_test_leader) process().tested_since = std::min(process().tested_since, step_.now);
   if (step_.leader_term == raft.term() && raft.leader() != kNoNode) {
     heard.leader = raft.leader();
