@@ -4,6 +4,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "sim/plan/plan.h"
 
 namespace tally::sim {
 namespace {
