@@ -299,6 +299,91 @@ TEST_F(RaftRareInput, ATestIsAsLargeAsWhatWasLatelyForwardedAtOnce) {
   EXPECT_EQ(next_test_bytes(), 0U);
 }
 
+TEST_F(RaftRareInput, APreferredNodeThatWasVotedOutGetsItsPriorityBackByALargeTest) {
+  raft.set_priority(2);
+  elect();
+  receive(
+      2, VoteRequest{.term = Term(2), .pre_vote = true, .last_log_index = {}, .last_log_term = {}});
+  const Time replaced_at = now;
+  for (receive(2, append(2, {})); !out.must_test_leader && now < replaced_at + 90s;) {
+    now += 500ms;
+    receive(2, append(2, {}));
+  }
+  EXPECT_EQ(now - replaced_at, 61s);
+  EXPECT_EQ(out.test_bytes, 10'000U);
+  EXPECT_EQ(raft.priority(), 0U);
+  step(LeaderAnswered{});
+  EXPECT_EQ(raft.priority(), 2U);
+}
+
+TEST_F(RaftRareInput, ASecondHandoverInOneTermAsksTheSuccessorAgain) {
+  const auto is_asked = [&] {
+    return std::ranges::any_of(out.send_now, [](const Envelope& sent) {
+      return std::holds_alternative<TimeoutNow>(sent.message);
+    });
+  };
+  elect();
+  receive(2, holds(1));
+  step(Transfer{NodeId(2)});
+  EXPECT_TRUE(is_asked());
+  while (raft.transfer_to() != kNoNode) {
+    wake();
+    receive(2, holds(1));
+  }
+  step(Transfer{NodeId(2)});
+  EXPECT_TRUE(is_asked());
+}
+
+TEST_F(RaftRareInput, AnAppendEndsAtItsLimitOfBytes) {
+  elect();
+  receive(2, holds(1));
+  const Bytes large(std::string(200 << 10, 'x'));
+  std::vector<Input> batch = {Propose{1, large}, Propose{2, large}};
+  raft.step(now, batch, out);
+  ASSERT_EQ(out.send_now.size(), 2U);
+  for (const Envelope& sent : out.send_now) {
+    EXPECT_EQ(std::get<AppendRequest>(sent.message).entries.size(), 1U);
+  }
+}
+
+TEST_F(RaftRareInput, ALeaderThatSendsAnImpossibleChangeOfMembersIsIgnored) {
+  Entry change = entry(1, 1);
+  change.type = EntryType::kMembers;
+  change.data = Bytes(Members(voters({2})).encode());
+  receive(2, append(1, {change}));
+  EXPECT_EQ(raft.log().last_index(), LogIndex(0));
+  EXPECT_EQ(raft.distrusted(), NodeId(2));
+}
+
+TEST_F(RaftRareInput, OneOfTwoVotersNeedsOnlyAnAnswerOfADamagedPartner) {
+  raft = Raft({.id = NodeId(1), .voters = {NodeId(1), NodeId(2)}}, {}, {}, {}, now);
+  wake();
+  receive(2, VoteReply{.term = Term(0), .pre_vote = true, .abstains = true});
+  receive(2, VoteReply{.term = Term(1), .abstains = true});
+  EXPECT_TRUE(raft.is_leader());
+}
+
+TEST_F(RaftRareInput, ANodeWithoutAVoteForgetsASilentLeader) {
+  raft = Raft({.id = NodeId(1), .voters = {}}, {}, {}, {}, now);
+  receive(2, append(1, {}));
+  ASSERT_EQ(raft.leader(), NodeId(2));
+  wake();
+  EXPECT_EQ(raft.leader(), kNoNode);
+}
+
+TEST_F(RaftRareInput, ALeaderReportsThatItSendsASnapshot) {
+  elect();
+  receive(2, holds(1));
+  receive(3, holds(0));
+  step(SnapshotSaved{snapshot(1, 1), LogIndex(1)});
+  AppendReply refusal = holds(0);
+  refusal.success = false;
+  refusal.prev_log_index = LogIndex(1);
+  receive(3, refusal);
+  EXPECT_TRUE(raft.is_sending_snapshot());
+  EXPECT_EQ(raft.followers()[1].state, "snapshot");
+}
+
 // A restored cluster begins a thousand terms after its last entry.
 TEST(RaftRestart, ACandidateFarAheadOfItsLogWaitsNoLongerThanOthers) {
   const Raft raft({.id = NodeId(1), .voters = {NodeId(1), NodeId(2)}}, {Term(1002), NodeId(1)}, {},
