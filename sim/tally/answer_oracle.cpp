@@ -54,8 +54,10 @@ void AnswerOracle::begin_service(const std::vector<uint32_t>& hosts, bool are_al
 }
 
 bool AnswerOracle::is_due(const RaftHost& host, VirtualTime since) const {
-  return nodes_[host.number()].serves_since <= since &&
-         handed_over_at_ + 2 * ms(params_.raft().election_timeout_ms()) <= since;
+  if (nodes_[host.number()].serves_since > since) return false;
+  if (handed_over_at_ + 2 * ms(params_.raft().election_timeout_ms()) <= since) return true;
+  oracles_.excuse(excuse::kHandover, "a leader has lately handed over");
+  return false;
 }
 
 // Returns for how long the entry after `index` has been committed.
@@ -127,7 +129,10 @@ void AnswerOracle::time_write(const Node& node, Books& books) {
 
 bool AnswerOracle::must_be_ready(const RaftHost& host, VirtualTime since) const {
   const Books& books = nodes_[host.number()];
-  return is_due(host, since) && books.unready_at < since && !is_unready(books);
+  if (!is_due(host, since)) return false;
+  if (books.unready_at < since && !is_unready(books)) return true;
+  oracles_.excuse(excuse::kFollowerIsBehind, fmt::format("n{} is behind", host.id().value()));
+  return false;
 }
 
 VirtualTime AnswerOracle::had_write_at(const RaftHost& host) const {

@@ -84,11 +84,13 @@ inline constexpr std::string_view kClientRunsOutOfTime = "client_runs_out_of_tim
 // A request fails in the last phase, while one write of many segments keeps a disk busy that the
 // request needs.
 inline constexpr std::string_view kLongWrite = "long_write";
-// A request fails in the last phase at a follower that load has put behind.
+// A request fails in the last phase, during a handover or within two election timeouts after it.
+inline constexpr std::string_view kHandover = "handover";
+// A request fails in the last phase at a follower that is behind, or /readyz does.
 inline constexpr std::string_view kFollowerIsBehind = "follower_is_behind";
 // A timeout is shorter than a server's own pauses, so the run has no last round.
 inline constexpr std::string_view kTimeoutTooShort = "timeout_too_short";
-// A sole voter lets log time stand still, because it keeps the pace of its learners.
+// A sole voter lets log time stand still. It may be keeping the pace of its learners.
 inline constexpr std::string_view kLearnersSetThePace = "learners_set_the_pace";
 // A client is refused as busy by so short a queue that chance decides whose turn it is.
 inline constexpr std::string_view kTurnsNotJudged = "turns_not_judged";

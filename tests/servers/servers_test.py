@@ -85,12 +85,7 @@ class ServersTest(ClusterTest):
     def test_tallyd(self):
         self.sweep("tallyd/cluster", "1..4")
         self.sweep("tallyd/tls", "1..1")
-        # Actions run during faults, so in a short sweep, one of them may never succeed.
-        summary = self.sweep("tallyd/life", "1..12", codes=(0, 4))[-1]
-        self.assertEqual(summary["ok"], 12)
-        for shortfall in summary["shortfalls"]:
-            self.assertRegex(shortfall, "the action .* never succeeds")
-        self.assertTrue(any(one["succeeded"] for one in summary["work"]["actions"].values()))
+        self.sweep("tallyd/life", "1..32")  # so that each action also runs between faults
 
 
 if __name__ == "__main__":

@@ -151,9 +151,12 @@ void RaftLemmas::check_voter_duties(const Output& output) {
   if (reply == nullptr || step_.now >= step_.election_deadline) return;
   // A voter gives its candidate time to win, and does not become a rival (§3.4).
   if (reply->granted) {
+    // It may keep a later deadline. Timeouts are shorter only after the end of a process.
+    const RaftConfig& config = raft.config();
+    const Duration least =
+        process().hurries ? config.heartbeat_interval / 2 : config.election_timeout_min;
     return require(request->pre_vote || (raft.role() == Raft::Role::kFollower &&
-                                         raft.election_deadline() >=
-                                             step_.now + raft.config().heartbeat_interval / 2),
+                                         raft.election_deadline() >= step_.now + least),
                    kDuties, "a voter competes with its candidate",
                    "votes for {}, but does not postpone its own election", only_sender());
   }

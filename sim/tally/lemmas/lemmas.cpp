@@ -80,8 +80,10 @@ void RaftLemmas::before_raft_step(const Raft& raft, Time now, std::span<const In
       process().tested_since = kNever;
     } else if (const auto* storage = std::get_if<StorageFull>(&input)) {
       process().is_full = storage->full;
+      step_.fills_disk |= storage->full;
     } else if (const auto* gone = std::get_if<PeerGone>(&input)) {
       if (gone->node.value() <= nodes_.size()) peer(gone->node).gone_at = now;
+      process().hurries = true;
       step_.frees_follower |= gone->node == raft.leader() || inputs.size() > 1;
     }
     step_.proposal_count += std::holds_alternative<Propose>(input) ? 1 : 0;

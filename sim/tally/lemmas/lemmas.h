@@ -108,6 +108,7 @@ class RaftLemmas : public RaftTheorems {
     Time disk_progress_at = Time::min();
     Time tested_since = kNever;  // without an answer of a leader
     bool is_full = false;
+    bool hurries = false;  // it has heard of the end of a process, and of no leader since
     // It has refused a candidate for its log alone, and has neither campaigned nor found a leader.
     bool blocks_election = false;
     bool has_repaired = false;  // its log has reached the index of its repair
@@ -144,8 +145,9 @@ class RaftLemmas : public RaftTheorems {
     // The lease that has come with entries or a snapshot of `lease_term`.
     Duration lease{};
     Term lease_term;
-    Term handed_over_term;        // the newest in a TimeoutNow
-    Term leader_term;             // the newest in a request of a leader
+    Term handed_over_term;  // the newest in a TimeoutNow
+    Term leader_term;       // the newest in a request of a leader
+    bool fills_disk = false;
     bool frees_follower = false;  // it is released, or hears that its leader has ended
   };
 

@@ -31,6 +31,7 @@ void RaftLemmas::record_office(const Output& output) {
   if (step_.leader_term == raft.term() && raft.leader() != kNoNode) {
     heard.leader = raft.leader();
     heard.leader_heard_at = step_.now;
+    if (!step_.frees_follower) process().hurries = false;
   }
   if (step_.frees_follower) heard.leader_heard_at = Time::min();
   if (!raft.is_leader()) return;
@@ -80,9 +81,8 @@ void RaftLemmas::check_step_down() {
   const bool is_stalled = commit < step_.last.index && has_waited(commit + 1);
   const bool is_outrun = commit > raft.durable_index() && (process().disk_progress_at <= long_ago ||
                                                            has_waited(raft.durable_index() + 1));
-  const bool is_full = process().is_full || step_.input_count > 1;
-  require((is_stalled || is_outrun || is_full) && is_dispensable(raft), Oracle::kLeadership,
-          "a leader steps down although a quorum answers it",
+  require((is_stalled || is_outrun || step_.fills_disk) && is_dispensable(raft),
+          Oracle::kLeadership, "a leader steps down although a quorum answers it",
           "steps down as the leader of term {}, although no other leader would serve better",
           raft.term());
 }
