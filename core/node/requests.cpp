@@ -254,6 +254,13 @@ void Requests::ask_for_read_index() {
     // time to tell clients how old our data may be.
     admit_read(kNoClient, ClientRequest{.operation = ReadIndexRequest{}}, /*can_confirm=*/true);
   }
+  // Unanswered reads can take all room, so that no forwarded write would show the leader's fault.
+  const Duration patience =
+      std::min(node_.config.raft.election_timeout_min, node_.config.request_timeout);
+  if (const auto oldest = first_without_index();
+      !raft.is_leader() && oldest != reads_.end() && node_.now - oldest->arrived_at >= patience) {
+    node_.inputs.emplace_back(Forwarded{kRequestBytes});
+  }
   const uint64_t context = std::exchange(new_reads_context_, 0);
   if (context == 0) return;
   if (raft.is_leader()) {
