@@ -105,8 +105,13 @@ class StateMachine {
   virtual bool read(std::string_view query, std::string& reply) const = 0;
 
   // Returns a hash of the state. Equal states must have equal hashes on all nodes. Nodes use the
-  // hash to verify snapshots, so later versions of your program must compute the same hash.
+  // hash to verify snapshots and to compare their states, so later versions of your program must
+  // compute the same hash.
   virtual uint64_t hash() const = 0;
+
+  // Returns an empty string if the state obeys your invariants, such as "free + held = added", and
+  // otherwise says what is wrong. The simulator asks after every log entry. A server never does.
+  virtual std::string invariant_error() const { return {}; }
 
   // ---- Lifetimes. Override both functions if some of your data expires.
 

@@ -21,6 +21,7 @@
 
 #include "core/text.h"
 #include "lib/cli/command_line.h"
+#include "net/posix/crash_line.h"
 #include "net/posix/posix_platform.h"
 #include "net/posix/service.h"
 #include "net/server/config.h"
@@ -246,6 +247,7 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
     return kExitEnvironment;
   }
   options.leader_listener = listener;
+  name_crashes_of_machine();
   // After the signal SIGHUP, the server calls this function to read the options again.
   Server server(platform, options, machine, [&](ServerOptions& fresh) {
     return make_options(platform, flags, descriptor_limit, fresh);

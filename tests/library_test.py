@@ -72,6 +72,15 @@ int main(int, char** argv) {
   }
 }
 """
+# The beginning of Locks::apply(), with several mistakes.
+MISTAKES = """\
+    const std::string mistake = std::getenv("MISTAKE");
+    Command command(text);
+    if (mistake == "throw" && command.verb == "free") leases_.at("no such lock");
+    if (mistake == "null" && command.verb == "free") *static_cast<volatile int*>(nullptr) = 1;
+    if (mistake == "owner") command.owner += "?";
+    if (mistake == "clock") now = now + std::chrono::system_clock::now().time_since_epoch().count();
+"""
 # C++ code for a function crash(), which a test inserts into single.h. The environment variable
 # CRASH selects how the function crashes.
 CRASHES = """
@@ -157,12 +166,92 @@ class LibraryTest(unittest.TestCase):
         finally:
             run("patch", "-R", "-p1", "-i", patch, cwd=self.example)
 
-    def test_the_simulator_finds_a_snapshot_bug_that_needs_faults(self):
-        # The leader keeps its whole log, or a slow follower would load a snapshot without a fault.
-        found, _, explanation = self.find_mistake(
-            "lease-missing-in-snapshot", "--set", "raft.kept_log_bytes=100000000")
-        self.assertGreater(found["faults"]["fired"], 0)
-        self.assertIn(found["violation"]["oracle"], explanation)
+    def test_the_simulator_finds_a_snapshot_bug_at_once(self):
+        found, scenario, explanation = self.find_mistake("lease-missing-in-snapshot")
+        self.assertLessEqual(found["seed"], 2)
+        self.assertNotIn("fault {", scenario)
+        self.assertIn("save() or load() leaves out a field", explanation)
+
+    def test_every_listed_scenario_runs(self):
+        locksim = self.original / "locksim"
+        names = [json.loads(line)["name"] for line in run(locksim, "list", "--json").splitlines()]
+        self.assertIn("figure-8", names)
+        for name in names:
+            run(locksim, "run", "--scenario", name)
+        guide = (EXAMPLE / "README.md").read_text(encoding="utf-8")
+        scenario = self.home / "replies.txtpb"
+        scenario.write_text(re.search(r"```txtpb\n(.*?)```", guide, re.S)[1], encoding="utf-8")
+        self.assertRegex(run(locksim, "run", "--scenario", scenario),
+                         r"class: +\d+ commands, \d+ queries, [1-9]\d* expir")
+
+    def add_mistakes(self):
+        """Lets the variable MISTAKE choose a mistake of the example."""
+        self.edit_example("locks.h", "    const Command command(text);\n", MISTAKES)
+        self.edit_example("locks.h", "#include <map>", "#include <chrono>\n#include <map>")
+
+    def test_a_mistake_leads_to_its_line(self):
+        self.add_mistakes()
+        [locksim] = self.build("locksim")
+        lines = (self.example / "locks.h").read_text(encoding="utf-8").splitlines()
+        for mistake, named in ("throw", "'map::at'"), ("null", "segmentation fault"):
+            line = next(number for number, text in enumerate(lines, 1) if f'"{mistake}"' in text)
+            for command in ("sweep", "--seeds", "1..2"), ("run", "--seed", "1"):
+                said = run("env", f"MISTAKE={mistake}", locksim, *command, code=1)
+                self.assertIn(named, said)
+                self.assertRegex(said, r"in the command 'free \w+ \w+' of entry \d+")
+                self.assertRegex(said, rf"in Locks::apply\(\) at \S*locks.h:{line}\b")
+        with_clock = ("env", "MISTAKE=clock", locksim)
+        run(*with_clock, "sweep", "--seeds", "1..1", "--out", self.home / "clock", code=1)
+        said = run(*with_clock, "replay", self.home / "clock" / "seed-1.capsule", code=1)
+        self.assertIn("this program is not deterministic", said)
+        self.assertNotIn("every event matches", said)
+
+    def test_real_nodes_notice_a_different_state_and_name_the_entry_of_a_crash(self):
+        self.add_mistakes()
+        [lockd] = self.build("lockd")
+        *ports, metrics_port = free_ports(4)
+        peers = ",".join(f"{node}=127.0.0.1:{port}" for node, port in enumerate(ports, 1))
+        tallyctl = [self.prefix / "bin" / "tallyctl", "--timeout-ms", "30000", "--peers", peers]
+        log = self.home / "differs.log"
+
+        def start(node, mistake, *more):
+            process = self.enterContext(subprocess.Popen(
+                [lockd, "--id", str(node), "--data", self.data / f"differs{node}", "--peers", peers,
+                 "--bootstrap", *more], env=dict(os.environ, MISTAKE=mistake),
+                stderr=self.enterContext(log.open("ab")) if node == 3 else subprocess.DEVNULL))
+            self.addCleanup(process.kill)
+            return process
+
+        def status():
+            return subprocess.run([*tallyctl, "--json", "status"], capture_output=True, text=True,
+                                  check=False)
+
+        start(1, "")
+        start(2, "")
+        third = start(3, "owner", "--priority", "9", "--metrics-listen", f"127.0.0.1:{metrics_port}")
+        taken = json.loads(run(*tallyctl, "--json", "execute", "take door ann 600000"))
+        wait_for(lambda: "outvotes node 3" in status().stderr, "the difference")
+        wait_for(lambda: json.loads(status().stdout)["nodes"][2]["leader"] in (1, 2), "a leader")
+        said = status()
+        self.assertEqual(said.returncode, 1)
+        index = int(re.search(r"nodes 1 and 3 after entry (\d+)", said.stderr)[1])
+        self.assertGreaterEqual(index, taken["index"])
+        self.assertEqual(run(*tallyctl, "query", "--node", "3", "door"), "ann\n")
+        with urllib.request.urlopen(f"http://127.0.0.1:{metrics_port}/metrics", timeout=20) as page:
+            self.assertRegex(page.read().decode(), r'tally_peer_differs_at\{.*peer="1"\} [1-9]')
+        self.assertRegex(log.read_text("utf-8"), r"warning .* node 2 differ after entry \d+")
+
+        # The node has no snapshot, so it applies the log again, and now without that mistake.
+        third.kill()
+        third.wait()
+        third = start(3, "throw")
+        wait_for(lambda: status().returncode == 0, "equal states")
+        freed = json.loads(run(*tallyctl, "--json", "execute", "free gate bob"))
+        self.assertEqual(third.wait(timeout=30), -signal.SIGABRT)
+        what, last = log.read_text("utf-8").splitlines()[-2:]
+        self.assertIn("map::at", what)
+        self.assertRegex(last, r"^lockd: crashed while it applied entry \d+ ")
+        self.assertLessEqual(int(re.search(r"\d+", last)[0]), freed["index"])
 
     def test_the_simulator_finds_a_bug_in_apply_without_faults(self):
         found, scenario, explanation = self.find_mistake("anybody-can-free")
@@ -287,21 +376,6 @@ class LibraryTest(unittest.TestCase):
         self.edit_example("locks_workload.h", 'lock = random % 2 == 0 ? "door" : "gate"',
                           r'lock = std::string("g\0e", 3)')
         self.assertIn("g\\x00e", self.find_mistake("anybody-can-free")[2])
-
-    def test_the_trace_says_why_a_snapshot_cannot_be_loaded(self):
-        self.edit_example("locks.h", 'lease;\n    return "";', 'lease;\n    return "out of luck";')
-        trace = subprocess.run([*self.build("locksim"), "run", "--trace", "text",
-                                "--scenario", self.write_lagging_follower()],
-                               text=True, capture_output=True, check=False).stdout
-        self.assertRegex(trace, r"n3 .*snapshot up to entry \d+ cannot be loaded: .*out of luck")
-
-    def write_lagging_follower(self):
-        """Writes a scenario in which n3 needs a snapshot, and returns its path."""
-        path = self.home / "lagging.txtpb"
-        path.write_text("params { raft { snapshot_bytes: 500 kept_log_bytes: 0 } }"
-                        " fault { kind: PARTITION target { node: 3 } trigger { at_ms: 1 }"
-                        " duration_ms: 3000 }", encoding="utf-8")
-        return path
 
     def test_a_node_says_that_it_does_not_know_a_command(self):
         self.edit_example("locks.h", '(verb == "free" && words)', '(verb != "take" && words)')

@@ -487,6 +487,7 @@ void Client::send(Time now, Request& request, bool follows_previous) {
   Send& out = sends_.emplace_back();
   out.to = config_.nodes[target_index_];
   out.request.request_id = (request.number << kAttemptBits) | request.attempt_count;
+  out.operation_id = request.operation_id;
   out.request.forward = config_.forward;
   out.request.follows_previous = follows_previous;
   if (!request.operation) {

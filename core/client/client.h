@@ -137,6 +137,7 @@ class Client {
   struct Send {
     NodeId to;
     ClientRequest request;
+    uint64_t operation_id = 0;  // if the request has a command or a query
   };
   // The result of an operation that has ended.
   struct Done {

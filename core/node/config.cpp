@@ -15,6 +15,7 @@ std::string config_error(const NodeConfig& config) {
   if (config.session_timeout <= Duration(0)) return "the session timeout must be above 0";
   if (config.session_count_max == 0) return "at least one session must be allowed";
   if (config.snapshot_interval <= Duration(0)) return "the snapshot interval must be above 0";
+  if (config.comparison_interval <= Duration(0)) return "the comparison interval must be above 0";
   if (config.snapshot_piece_bytes == 0 || config.snapshot_piece_bytes > kSnapshotPieceBytesMax) {
     return fmt::format("the size of a snapshot piece must be between 1 and {} bytes, not {}",
                        kSnapshotPieceBytesMax, config.snapshot_piece_bytes);

@@ -10,6 +10,8 @@
 
 namespace tally {
 
+class ApplyObserver;  // see core/session/replicated_state.h
+
 // The configuration of one node. At run time, Node::set_limits() can change the fields inherited
 // from NodeLimits, but not the fields declared here.
 struct NodeConfig : NodeLimits {
@@ -25,8 +27,12 @@ struct NodeConfig : NodeLimits {
   // False: the Network delivers each message at most once, as TCP does. A follower can then pass on
   // the leader's refusal of a forwarded command as certain, because no other copy exists.
   bool network_may_duplicate = true;
-  // For the simulator. It must outlive the node.
+  // How often nodes compare their states while entries arrive (core/node/comparison.h). It
+  // must be the same on all nodes.
+  Duration comparison_interval = std::chrono::seconds(10);
+  // For the simulator. They must outlive the node.
   RaftObserver* raft_observer = nullptr;
+  ApplyObserver* apply_observer = nullptr;
 };
 
 // Returns an empty string if the options are valid. Otherwise returns a message that says what is

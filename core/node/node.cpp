@@ -180,6 +180,7 @@ void Node::wake() {
     snapshots_.handle_pieces(output_);
   }
   requests_.fail_stuck_requests();
+  comparison_.after_step(applied_at_);
   update_deadline(now);
   report_leader(parts_.raft->leader());
 }
@@ -246,7 +247,11 @@ bool Node::should_postpone_apply(Time now, bool synced) {
 void Node::apply_committed() {
   while (parts_.state.applied_index() < parts_.raft->commit_index()) {
     const Entry& entry = parts_.raft->log().at(parts_.state.applied_index() + 1);
+    const LogTime before = parts_.state.log_time();
     const std::span<const Answer> answers = parts_.state.apply(entry);
+    if (ApplyObserver* observer = parts_.config.apply_observer)
+      observer->on_applied({entry, answers, parts_.state, snapshots_.reads_state()});
+    comparison_.on_applied(before);
     applied_count_ += answers.size();
     applied_at_ = parts_.now;
     parts_.waits_for_expiry = false;

@@ -15,6 +15,7 @@
 // - LogWriter (core/node/log_writer.h) makes durable what Raft wants to persist.
 // - Snapshots (core/node/snapshots.h) takes, sends and receives snapshots.
 // - Ticks (core/node/ticks.h) appends the entries that no client asks for.
+// - Comparison (core/node/comparison.h) compares the state with those of the other members.
 //
 // Node uses the network, the disk and the clock only through interfaces, so that the simulator can
 // replace them. It does not know what commands mean.
@@ -24,8 +25,10 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "core/node/comparison.h"
 #include "core/node/log_writer.h"
 #include "core/node/parts.h"
 #include "core/node/requests.h"
@@ -110,6 +113,13 @@ class Node final : public StorageClient {
   // then help to elect a new one without waiting for a timeout (see PeerGone in core/raft/raft.h).
   void report_gone(NodeId node) { gone_peers_.push_back(node); }
 
+  // Takes what comparison().report() has returned on another member. Members should exchange these
+  // reports about once a second.
+  // REQUIRES: start() has succeeded.
+  void report_hashes(NodeId node, HashReport report) {
+    comparison_.on_report(node, std::move(report));
+  }
+
   // Asks this leader to change the members of the group from `from` to `to`.
   //
   // `from` contains the current members, as the caller knows them. If the group has other members
@@ -143,6 +153,7 @@ class Node final : public StorageClient {
   // even if the node has since failed.
   const Raft& raft() const { return *parts_.raft; }
   const ReplicatedState& state() const { return parts_.state; }
+  const Comparison& comparison() const { return comparison_; }
   const NodeConfig& config() const { return parts_.config; }
   bool is_disk_full() const { return parts_.storage.is_full(); }
   bool is_out_of_reach(LogIndex index) const { return parts_.is_out_of_reach(index); }
@@ -188,6 +199,7 @@ class Node final : public StorageClient {
   LogWriter log_writer_;
   Snapshots snapshots_;
   Ticks ticks_;
+  Comparison comparison_{parts_};
 
   // The messages that have arrived since the last wake().
   std::vector<Envelope> inbox_;

@@ -41,8 +41,10 @@ struct NodeParts {
   // has applied no entry since. Only an entry ends them (see Ticks).
   bool waits_for_expiry = false;
 
-  // Returns true if this node cannot apply the entry `index` until its disk has room again.
+  // Returns true if this node cannot answer from the state after the entry `index`, because its
+  // disk has no room for that entry, or because it is outvoted.
   bool is_out_of_reach(LogIndex index) const {
+    if (raft->is_outvoted()) return true;
     return index > raft->commit_index() && storage.is_full();
   }
   void note(NoteKind kind, NodeId peer = kNoNode, uint64_t a = 0, uint64_t b = 0) {

@@ -5,6 +5,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/machine_call.h"
 
 namespace tally {
 namespace {
@@ -55,6 +56,8 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   auto& request = std::get<ClientRequest>(envelope.message);
   const Endpoint client = envelope.from;
   if (!is_read(request)) order_.on_arrival(client, request, node_.raft->term());
+  if (node_.raft->is_outvoted() && !std::holds_alternative<ReadIndexRequest>(request.operation))
+    return pass_on(client, std::move(request));
   uint64_t added_record_count = 0;
   if (const Bytes* command = command_in(request); command != nullptr && !command->empty()) {
     const std::string error = command_error(command->view());
@@ -131,6 +134,15 @@ void Requests::admit(Envelope&& envelope, bool quorum_disk_full) {
   if (refuse_without_room_for_reply(client, request)) return;
   if (keeps_order(client, request))
     add_or_queue_write(client, std::move(request), added_record_count);
+}
+
+// Handles a request without any look at the state.
+void Requests::pass_on(Endpoint client, ClientRequest&& request) {
+  const Raft& raft = *node_.raft;
+  const bool may_forward = !raft.is_leader() && raft.leader() != kNoNode && request.forward &&
+                           !request.forwarded && waiting_count() < node_.config.waiting_count_max;
+  if (!may_forward) return answer_refused(client, request.request_id);
+  if (is_read(request) || keeps_order(client, request)) forward(client, std::move(request));
 }
 
 bool Requests::lacks_disk_room() const {
@@ -489,6 +501,8 @@ void Requests::on_applied(LogIndex index, std::span<const Answer> answers) {
 }
 
 void Requests::answer_write(Endpoint client, uint64_t request_id, const Answer& result) {
+  if (node_.raft->is_outvoted())
+    return answer_failure(client, request_id, Outcome::kUnknown, Reason::kLeadershipLost);
   if (result.reply.size() <= kReplyBytesMax) return answer(client, request_id, result);
   answer_failure(
       client, request_id, Outcome::kUnknown, Reason::kBadRequest,
@@ -551,6 +565,7 @@ void Requests::answer_read(const WaitingRead& read) {
     answer(read.client, read.request_id, {.index = read.index}, {}, read.by_lease);
     return;
   }
+  if (node_.raft->is_outvoted()) return answer_refused(read.client, read.request_id);
   const Token& token = read.query->at_least;
   if (!has_applied(token)) {
     answer_failure(read.client, read.request_id, Outcome::kRejected, Reason::kBadRequest,
@@ -560,7 +575,9 @@ void Requests::answer_read(const WaitingRead& read) {
     return;
   }
   Answer found{.index = applied};
+  machine_call = {.query = read.query->query};
   const bool valid = node_.state.machine().read(read.query->query, found.reply);
+  machine_call = {};
   if (valid && found.reply.size() <= kReplyBytesMax) {
     const bool knows_age = up_to_date_at_ != Time::min();
     answer(read.client, read.request_id, found,

@@ -8,7 +8,7 @@
 // gets the read index from Raft, and a follower asks the leader for it. All reads that arrive in
 // the same step share one read index. A node may answer a read without a read index only if the
 // client allows older answers (see QueryRequest). A follower whose full disk keeps it from reaching
-// the read index forwards the read to the leader.
+// the read index forwards the read to the leader. An outvoted node forwards every request.
 //
 // The number of waiting requests is limited, and so is their waiting time. Every request gets
 // exactly one answer. If the node does not know whether a write was executed, the answer says so
@@ -163,6 +163,7 @@ class Requests {
   void add_write(Endpoint client, const ClientRequest& request, uint64_t added_record_count);
   void pop_oldest_write();
   void answer_write(Endpoint client, uint64_t request_id, const Answer& result);
+  void pass_on(Endpoint client, ClientRequest&& request);
   bool lacks_disk_room() const;
   void forward(Endpoint client, ClientRequest&& request);
   void test_leader(size_t bytes);

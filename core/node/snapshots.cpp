@@ -245,6 +245,7 @@ void Snapshots::on_read(const SnapshotId& id, uint64_t piece, const std::string&
 }
 
 void Snapshots::handle_pieces(Output& output) {
+  if (node_.raft->is_outvoted()) output.snapshot_sends.clear();  // its state must not spread
   for (Output::SnapshotSend& send : output.snapshot_sends) {
     const SnapshotRequest& request = send.request;
     node_.storage.read_piece(request.id, request.piece);

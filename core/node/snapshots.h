@@ -27,6 +27,7 @@ class Snapshots {
   void schedule_next(Time now);
   // Asks for a new snapshot, which the node begins as soon as possible.
   void request() { requested_ = true; }
+  bool reads_state() const { return encoder_ || export_; }
 
   // ---- Exports. See Node::begin_export().
   bool begin_export(size_t piece_bytes);

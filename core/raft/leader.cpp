@@ -103,8 +103,9 @@ const Raft::Progress* Raft::best_successor() const {
 }
 
 // Hands leadership over to a follower that has caught up and has a higher priority than this
-// leader.
+// leader. An outvoted leader takes any successor.
 void Raft::maybe_hand_over() {
+  if (is_outvoted_ && best_successor() != nullptr) return on_transfer(Transfer{kNoNode});
   const auto is_preferred = [&](const Progress& each) { return each.priority > priority(); };
   if (std::none_of(leadership_->followers.begin(), leadership_->followers.end(), is_preferred)) {
     return;

@@ -385,6 +385,7 @@ bool Raft::is_listed_in(const Members& members) const {
 // longer than the logs of the other nodes, so it does not vote for any of them. If they cannot win
 // an election without its vote, only the removed voter itself can win.
 bool Raft::may_campaign() const {
+  if (is_outvoted_) return false;
   return std::ranges::any_of(members_history_, [&](const MembersAt& each) {
     return each.members.is_voter(config_.id) && is_listed_in(each.members);
   });
@@ -393,7 +394,8 @@ bool Raft::may_campaign() const {
 // Deviation: a learner campaigns, too, if it has refused a candidate because of its older log. That
 // log ends with a change of voters which a later leader has given up. In it, the learner has a
 // vote, so the candidate cannot win, and it may refuse all other voters in its turn. The learner
-// can win without a vote of its own. It leads until the voters have its log.
+// can win without a vote of its own. It leads until the voters have its log. So does an outvoted
+// node.
 bool Raft::blocks_election() const {
   return has_refused_older_log_ && std::ranges::any_of(members_history_, [&](const auto& each) {
            return is_listed_in(each.members);

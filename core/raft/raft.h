@@ -371,6 +371,11 @@ class Raft {
 
   // Changes the priority of this node, which says how much it is preferred as the leader.
   void set_priority(uint64_t priority) { priority_ = priority; }
+  // Says whether the caller's state differs from that of a majority (core/node/comparison.h). The
+  // log is still right, so such a node votes and acknowledges. It campaigns only if its log keeps
+  // another node from winning. As the leader, it takes no proposals, and hands over at once.
+  void set_outvoted(bool is_outvoted) { is_outvoted_ = is_outvoted; }
+  bool is_outvoted() const { return is_outvoted_; }
   // Changes the seed from which the next election timeouts are computed. A timeout that has already
   // begun keeps its length. The simulator uses this to repeat a run with other random numbers.
   void set_seed(uint64_t seed) { config_.seed = seed; }
@@ -378,6 +383,7 @@ class Raft {
   // get leadership straight back. So its priority is 0 for a while, and for as long as its
   // requests do not reach the next leader.
   uint64_t priority() const {
+    if (is_outvoted_) return 0;
     return now_ < stands_back_until_ || must_prove_links_ || doubts_leader() ? 0 : priority_;
   }
 
@@ -411,7 +417,9 @@ class Raft {
   // False from the first step of its removal on.
   bool is_listed() const { return std::ranges::count(members().list(), id(), &Member::id) > 0; }
   // A leader that is being removed takes none, because it might never learn their outcome.
-  bool takes_proposals() const { return is_leader() && transfer_to() == kNoNode && is_listed(); }
+  bool takes_proposals() const {
+    return is_leader() && transfer_to() == kNoNode && is_listed() && !is_outvoted_;
+  }
   // Returns the members of the group according to this node's log. A change of the members applies
   // as soon as it is in the log, even if it is not committed yet (thesis §4.1).
   const Members& members() const { return members_history_.back().members; }
@@ -767,6 +775,7 @@ class Raft {
   bool has_refused_older_log_ = false;
   // True: the storage has no room for new entries (see StorageFull).
   bool disk_full_ = false;
+  bool is_outvoted_ = false;
   uint64_t priority_;
   // Until this time, this node has the lowest priority. See also proves_links().
   Time stands_back_until_ = Time::min();

@@ -8,6 +8,7 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/machine_call.h"
 
 namespace tally {
 namespace {
@@ -53,6 +54,7 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
   CHECK(error.empty(), "entry {}: {}", entry.index.value(), error);
   if (entry.type == EntryType::kMembers) members_ = *Members::decode(entry.data.view());
   std::string_view data = commands_in(entry);
+  machine_call = {.entry = entry.index};
 
   // Use the entry's timestamp as the current time, but never let the time go backwards. (With a
   // correct leader, it never would.)
@@ -78,10 +80,12 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
     }
     if (answers_.size() == count) answers_.emplace_back();
     Answer& answer = answers_[count++];
+    machine_call.command = command.command;
     execute(command, entry.index, answer);
     history_hash_ = draw(history_hash_, static_cast<uint64_t>(answer.outcome), answer.reason,
                          XXH3_64bits(answer.reply.data(), answer.reply.size()));
   }
+  machine_call = {};
   applied_index_ = entry.index;
   return {answers_.data(), count};
 }

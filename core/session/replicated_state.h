@@ -42,7 +42,10 @@ class ReplicatedState {
   // Returns the log time: the timestamp of the last applied entry. The leader sets these
   // timestamps, and they never decrease.
   LogTime log_time() const { return log_time_; }
+  // The last entry in the snapshot from which this state was loaded, or 0 if there was none.
+  LogIndex loaded_index() const { return loaded_index_; }
   const StateMachine& machine() const { return *machine_; }
+  StateMachine& machine() { return *machine_; }
   FeatureLevel feature_level() const { return feature_level_; }
   // Returns the members of the group after the last entry that was applied. The result is empty if
   // no entry has changed the members yet.
@@ -90,12 +93,28 @@ class ReplicatedState {
   Sessions sessions_;
   Keys keys_;
   LogIndex applied_index_;
+  LogIndex loaded_index_;
   LogTime log_time_;
   FeatureLevel feature_level_ = FeatureLevel::k1;
   uint64_t history_hash_ = 0;
   // The buffer for the answers that apply() returns. To reuse its memory, it never shrinks, so its
   // end may contain stale answers from earlier calls.
   std::vector<Answer> answers_;
+};
+
+// An entry that `state` has just applied.
+struct AppliedEntry {
+  const Entry& entry;
+  std::span<const Answer> answers;
+  ReplicatedState& state;
+  bool is_in_snapshot = false;  // a SnapshotEncoder may be reading `state`
+};
+
+// Sees each entry that a node applies, before anybody gets an answer.
+class ApplyObserver {
+ public:
+  virtual ~ApplyObserver() = default;
+  virtual void on_applied(const AppliedEntry& applied) = 0;
 };
 
 }  // namespace tally

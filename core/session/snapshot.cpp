@@ -169,8 +169,13 @@ std::string SnapshotLoader::add_item(std::string_view item) {
   return reader.is_complete() ? "" : "the first item is not valid";
 }
 
+StateMachine* SnapshotLoader::whole_machine() {
+  return last_kind_ == kEnd ? &state_.machine() : nullptr;
+}
+
 ReplicatedState SnapshotLoader::take_state() {
   CHECK(is_complete_);
+  state_.loaded_index_ = state_.applied_index_;
   return std::move(state_);
 }
 

@@ -73,6 +73,9 @@ class SnapshotLoader {
   LogIndex applied_index() const { return state_.applied_index(); }
   // The members of the group according to the snapshot (see ReplicatedState::members()).
   const Members& members() const { return state_.members(); }
+  // Returns the loaded state machine if it has got all its items, even if its hash is wrong.
+  // Otherwise returns null.
+  StateMachine* whole_machine();
   // REQUIRES: is_complete().
   ReplicatedState take_state();
 

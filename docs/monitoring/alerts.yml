@@ -46,6 +46,19 @@ groups:
             What to do: free disk space. 'tallyctl status' says how many bytes each node needs. The
             nodes then store increments again, without a restart.
 
+      - alert: TallyStatesDiffer
+        expr: tally_peer_differs_at{job=~"tally.*"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} and node {{ $labels.peer }} have different states after entry
+            {{ $value | printf "%.0f" }}
+          description: >-
+            What it means: the nodes have applied the same log with different results, so some answers
+            may have been wrong. A node that differs from a majority no longer answers from its own state.
+            What to do: run 'tallyctl status', and delete nothing yet. See "When the states of nodes
+            differ" in docs/counter/troubleshooting.md.
+
       # ---- Warning: the cluster counts, but it may not survive the next failure. ----
 
       - alert: TallyNodeDown

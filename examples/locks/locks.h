@@ -6,13 +6,14 @@
 //     take LOCK OWNER MS   OWNER gets the lock for so many milliseconds. If OWNER already has the
 //                          lock, the lease begins again. Refused if somebody else has the lock.
 //     free LOCK OWNER      OWNER gives the lock back. Refused if somebody else has the lock.
-//     LOCK                 a query: who has taken the lock last, and has not given it back?
+//     LOCK                 a query: who has the lock?
 //
 // The reply to all of them is the name of an owner, or "nobody".
 #pragma once
 
 #include <tally/core/small_state_machine.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -48,6 +49,23 @@ class Locks : public tally::SmallStateMachine {
     const auto lease = leases_.find(std::string(lock));
     reply += lease == leases_.end() ? "nobody" : lease->second.owner;
     return true;
+  }
+
+  void pass_time(tally::LogTime /*from*/, tally::LogTime to) override {
+    std::erase_if(leases_, [&](const auto& each) { return each.second.end_ns <= to.value(); });
+  }
+
+  tally::LogTime next_expiry() const override {
+    tally::LogTime first = tally::kEndOfLogTime;
+    for (const auto& [lock, lease] : leases_) first = std::min(first, tally::LogTime(lease.end_ns));
+    return first;
+  }
+
+  std::string invariant_error() const override {
+    for (const auto& [lock, lease] : leases_) {
+      if (lease.owner.empty()) return lock + " is taken, but has no owner";
+    }
+    return "";
   }
 
   // From time to time, a node saves its state in a snapshot. It loads the snapshot after a restart.

@@ -8,6 +8,7 @@
 #include "lib/simulate.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/program.h"
+#include "sim/cli/runner/crash_reports.h"
 #include "sim/cli/runner/load.h"
 #include "sim/default_subject.h"
 #include "sim/tally/tally_subject.h"
@@ -41,10 +42,9 @@ int simulate(int argc, char** argv) {
 int simulate(int argc, char** argv, const StateMachine& machine,
              const sim::SimpleWorkload& workload) {
   tools::program_name() = tools::file_name_of_program(argc, argv);
-  if (!workload.command || !workload.query) {
-    return tools::usage_error(
-        "the workload passed to simulate() must set both of the functions 'command' and 'query'");
-  }
+  if (const std::string error = workload_error(machine, workload); !error.empty())
+    return tools::usage_error(error);
+  const tools::CrashReports crash_reports;
   return tools::run_and_flush(argc, argv,
                               {.subject = tally_subject(machine_requests(machine, workload)),
                                .dump = tools::dump_paths,

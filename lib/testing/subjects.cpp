@@ -55,9 +55,7 @@ Simulation::Simulation() : subject_([] { return tally_subject(sim::built_in_requ
 Simulation::Simulation(const StateMachine& machine, sim::SimpleWorkload workload)
     : subject_(
           [requests = machine_requests(machine, workload)] { return tally_subject(requests); }) {
-  if (!workload.command || !workload.query) {
-    error_ = "the workload must set both of the functions 'command' and 'query'";
-  }
+  error_ = workload_error(machine, workload);
 }
 
 Simulation::Simulation(sim::MakeSystem make_system)

@@ -38,6 +38,7 @@ std::string peers_json(const net::Status& status) {
                         text.empty() ? "" : ",", peer.id(), peer.connected(), peer.queued_bytes(),
                         peer.dropped_messages());
     if (peer.without_tls()) text += ",\"without_tls\":true";
+    if (peer.differs_at() != 0) text += fmt::format(",\"differs_at\":{}", peer.differs_at());
     if (!peer.error().empty()) text += fmt::format(",\"error\":{}", json_string(peer.error()));
     if (!peer.refused_because().empty()) {
       text += fmt::format(",\"refused_because\":{}", json_string(peer.refused_because()));
@@ -518,6 +519,12 @@ int status_command(const ClusterFlags& flags, const Cluster& cluster) {
     group.problem = group.ports_problem;
     group.exit = kExitViolation;
     break;
+  }
+  for (GroupHealth& group : groups) {
+    if (group.states_problem.empty()) continue;
+    group.problem =
+        group.states_problem + (group.problem.empty() ? "" : "; also, " + group.problem);
+    group.exit = kExitViolation;
   }
   const std::optional<std::string> word = word_for(groups);
   if (flags.json) {

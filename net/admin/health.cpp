@@ -58,11 +58,39 @@ bool lacks_trust(const net::Status& leader, const std::vector<NodeAnswer>& answe
   return is_doubted && trusting_count < majority_of(voter_count);
 }
 
+std::string different_states_text(const std::vector<NodeAnswer>& answers) {
+  std::map<std::pair<uint64_t, uint64_t>, uint64_t> indexes;  // by pair of nodes
+  std::vector<uint64_t> outvoted;
+  for (const NodeAnswer& answer : answers) {
+    const net::Status& status = answer.message.status();
+    if (status.outvoted()) outvoted.push_back(status.id());
+    for (const net::Status::Peer& peer : status.peers()) {
+      if (peer.differs_at() == 0) continue;
+      const std::pair nodes(std::min(status.id(), peer.id()), std::max(status.id(), peer.id()));
+      uint64_t& index = indexes.try_emplace(nodes, peer.differs_at()).first->second;
+      index = std::min(index, peer.differs_at());
+    }
+  }
+  if (indexes.empty() && outvoted.empty()) return {};
+  std::vector<std::string> pairs;
+  for (const auto& [nodes, index] : indexes)
+    pairs.push_back(
+        fmt::format("nodes {} and {} after entry {}", nodes.first, nodes.second, index));
+  return fmt::format(
+      "the states of the nodes differ{}{}. {}See \"When the states of nodes differ\" in "
+      "docs/counter/troubleshooting.md",
+      pairs.empty() ? "" : ": ", fmt::join(pairs, ", "),
+      outvoted.empty() ? ""
+                       : fmt::format("A majority outvotes {}, which can neither lead nor answer "
+                                     "from that state. ",
+                                     nodes_text(outvoted)));
+}
+
 GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
                         const std::vector<NodeAnswer>& answers) {
   const auto result = [&](int exit, const std::string& problem) {
-    return GroupHealth{group.group, group.identity()->value(), exit, problem,
-                       disputed_ports_text(answers)};
+    return GroupHealth{group.group, group.identity()->value(),    exit,
+                       problem,     disputed_ports_text(answers), different_states_text(answers)};
   };
   if (const std::string mixed = mixed_clusters_text(answers); !mixed.empty()) {
     return result(kExitViolation, mixed.substr(0, mixed.size() - 1));

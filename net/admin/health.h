@@ -16,6 +16,7 @@ struct GroupHealth {
   int exit = kExitDone;
   std::string problem = {};  // empty: the group has exactly one working leader
   std::string ports_problem = {};
+  std::string states_problem = {};  // which nodes have different states
 };
 
 // Judges every group that the nodes host. `answers` are those for cluster.group, which comes first.

@@ -43,6 +43,7 @@ net::BackupPart BackupSource::answer(Endpoint client, const net::BackupRequest& 
 net::BackupPart BackupSource::begin(Endpoint client, LogIndex at_least, Time now) {
   if (copy_ && copy_->client != client) return failure("another backup is under way");
   end();
+  if (node_.raft().is_outvoted()) return failure("its state differs from that of a majority");
   const ReplicatedState& state = node_.state();
   if (state.applied_index() == LogIndex(0) || state.applied_index() < at_least) {
     return failure("it has not applied the newest entries yet");

@@ -83,7 +83,7 @@ class RedisOwner {
   // Returns the log time as it is now, which in an idle group is later than that of the state.
   virtual LogTime redis_log_time() const { return redis_state().log_time(); }
   virtual bool redis_is_leader() const = 0;
-  // Returns true if the node cannot apply the entry `index` until its disk has room again.
+  // Returns true if the node cannot answer from its own state after the entry `index`.
   virtual bool redis_is_out_of_reach(LogIndex /*index*/) const { return false; }
   // Returns the address of the leader's Redis port, or an empty string if it is not known.
   virtual std::string redis_leader_address() const = 0;

@@ -20,8 +20,8 @@ namespace tally {
 struct ReadPass {
   size_t covered_bytes = 0;
   std::string_view error = {};  // not empty: they get this error, and not their values
-  // True: this node's disk is full, so it cannot catch up. The reads go to the leader, and `error`
-  // is only for those that cannot.
+  // True: this node's disk is full, or it is outvoted. The reads go to the leader, and `error` is
+  // only for those that cannot.
   bool asks_leader = false;
 };
 

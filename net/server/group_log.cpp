@@ -75,6 +75,7 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
     snapshot_damage_ = wal.snapshot_damage();
     line("warning", snapshot_damage_ + "; the node takes a new snapshot. Check the disk");
   }
+  log_differences(node);
   if (!node.last_obstacle().empty()) {
     obstacle_ = node.last_obstacle().substr(0, kFrameTextBytesMax);
     if (at >= obstacle_until_) line("warning", obstacle_);
@@ -82,6 +83,23 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
     // the problem is solved, and the status should stop showing it.
     obstacle_until_ = at + kObstacleTimeouts * options_.election_timeout_min;
   }
+}
+
+void GroupLog::log_differences(const Node& node) {
+  if (const auto& found = node.comparison().differences(); found != differences_) {
+    for (const auto& [peer, index] : found) {
+      if (differences_.contains(peer)) continue;
+      line("warning", fmt::format("the states of this node and node {} differ after entry {}. Run "
+                                  "'tallyctl status'",
+                                  peer.value(), index.value()));
+    }
+    differences_ = found;
+    if (found.empty()) line("info", "no member has another state any more");
+  }
+  if (std::exchange(is_outvoted_, node.raft().is_outvoted()) == node.raft().is_outvoted()) return;
+  if (!is_outvoted_) return line("info", "this node answers from its own state again");
+  line("warning",
+       "a majority has another state, so this node neither leads nor answers from its own");
 }
 
 void GroupLog::on_missing_founders(const std::vector<NodeId>& missing) {

@@ -1,6 +1,7 @@
 // GroupLog: what one group writes to the text log, including the events of its node.
 #pragma once
 
+#include <map>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -30,11 +31,15 @@ class GroupLog {
   void add_to(net::Status& status, Time now) const;
 
  private:
+  void log_differences(const Node& node);
+
   Logger& logger_;
   const ServerOptions& options_;
   const std::string prefix_;
   std::string snapshot_damage_;  // the last one that was logged
   std::vector<NodeId> missing_founders_;
+  std::map<NodeId, LogIndex> differences_;  // as they were last logged
+  bool is_outvoted_ = false;
   std::string obstacle_;
   Time obstacle_until_ = Time::min();
 };

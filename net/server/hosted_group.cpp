@@ -12,6 +12,7 @@
 #include "core/records/records.h"
 #include "core/records/request.h"
 #include "net/server/group_observer.h"
+#include "net/server/hash_reports.h"
 #include "net/server/node_commands.h"
 #include "net/server/node_status.h"
 
@@ -223,6 +224,8 @@ std::string HostedGroup::start_node() {
   if (!node_->message().empty()) log_.line("warning", node_->message());
   started_ = true;
   directory_.on_node_started();
+  for (auto& [peer, report] : std::exchange(early_hashes_, {}))
+    node_->report_hashes(peer, std::move(report));
   backup_source_.emplace(*node_,
                          [this](Endpoint client) { return process_.port.is_connected(client); });
   transport_->receipts().on_start(node_->raft(), wal_->durable_batch());
@@ -414,6 +417,11 @@ void HostedGroup::on_peer_reached(NodeId peer) {
 
 void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
   progress_.on_progress(peer, progress);
+  if (started_) {
+    node_->report_hashes(peer, hashes_in(progress));
+  } else {
+    early_hashes_[peer] = hashes_in(progress);
+  }
   readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
   readiness_.on_last_index(peer, LogIndex(progress.last_index()));
   const bool has_news = ports_.on_progress(now(), peer, progress);

@@ -240,6 +240,10 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
       family("tally_peer_silent_seconds",
              "Only on the leader: the age of the newest message that the other node has answered",
              MetricType::Gauge);
+  MetricFamily differs =
+      family("tally_peer_differs_at",
+             "The log entry after which the other node has had another state, or 0 if it has not",
+             MetricType::Gauge);
   for (const auto& peer : status.peers()) {
     const std::vector<ClientMetric::Label> labels{{"peer", std::to_string(peer.id())}};
     if (!peer.replication().empty()) {
@@ -250,11 +254,13 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
     }
     add_value(peers, peer.connected(), labels);
     add_value(dropped, peer.dropped_messages(), labels);
+    add_value(differs, peer.differs_at(), labels);
   }
   families.push_back(std::move(peers));
   families.push_back(std::move(dropped));
   families.push_back(std::move(match));
   families.push_back(std::move(silent));
+  families.push_back(std::move(differs));
   MetricFamily notes =
       family("tally_notes_total", "Events in the node, by name. core/note.h explains them",
              MetricType::Counter);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/next_multiple.h"
+#include "net/server/hash_reports.h"
 
 namespace tally {
 namespace {
@@ -62,6 +63,7 @@ void ProgressKeeper::report_progress(Time at, const Node& node, uint64_t batch,
   net::LogProgress progress;
   progress.set_commit_index(node.raft().commit_index().value());
   progress.set_last_index(node.raft().log().last_index().value());
+  put_hashes(node.comparison().report(), progress);
   *progress.mutable_ports() = ports_;
   identity_keeper_.fill_in(progress);
   transport.broadcast_log_progress(batch, std::move(progress));

@@ -75,6 +75,7 @@ void Readiness::judge(const Raft& raft, Duration election_timeout, Time now,
 std::string Readiness::problem(const net::Status& status) const {
   if (status.role() == "waiting") return "the node is waiting to be added to its group";
   if (status.role() == "removed") return "the node is no member of its group";
+  if (status.outvoted()) return "the node's state differs from that of a majority";
   if (!status.missing_founders().empty()) {
     return fmt::format("the cluster is founded when all its first members have met; missing: {}",
                        fmt::join(status.missing_founders(), ", "));

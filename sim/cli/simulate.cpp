@@ -145,8 +145,13 @@ int list_command(const SubjectChoice& choice, bool json) {
     return load_error(any, error);
   for (const std::string& name : scenario_names(any.subject)) {
     LoadedRun loaded;
-    const std::string error = load_for(any.subject, name, loaded);
-    if (loaded.is_misfit) continue;
+    std::string error = load_for(any.subject, name, loaded);
+    if (sim::RunSpec spec; error.empty() && any.subject.raft_level &&
+                           !loaded.scenario.has_cluster() && !loaded.scenario.has_command()) {
+      error = make_run_spec(any.subject, loaded.scenario, seed_of({}, loaded.scenario), {}, spec);
+      if (!error.empty()) error = fmt::format("{}: {}", name, error);
+    }
+    if (loaded.is_built_in && !error.empty()) continue;
     if (!error.empty()) {
       fmt::print(stderr, "{}: not listed: {}\n", program_name(), printable(error));
       continue;

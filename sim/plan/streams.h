@@ -79,6 +79,8 @@ enum class Stream : uint64_t {
   kStep = 60,
   // The moves of the adversary at the Raft level.
   kMove = 70,
+  // When the twin of a state machine loads a snapshot, and which query all replicas answer.
+  kTwin = 80,
 };
 
 // The random decisions that the simulated network makes about each message, such as its delay and

@@ -265,6 +265,8 @@ void RaftCluster::judge() {
   RunResult& result = run_.result;
   sim_clients_->finish();
   finish_local_reads();
+  for (const OperationId& id : ids_of(run_.spec.operations))
+    result.replies.push_back(run_.workload.reply_to(id));
   if (run_.story != nullptr) run_.workload.add_requests_to(*run_.story);
   if (Chronicle* chronicle = run_.narrator.chronicle())
     chronicle->requests = requests_of(run_.workload);
@@ -286,6 +288,7 @@ void RaftCluster::judge() {
 
 void RaftCluster::fill_counts() {
   run_.result.reached = reached();
+  run_.workload.add_counts(run_.result.reached);
   run_.result.liveness_excused = liveness_ != nullptr && liveness_->is_excused();
   if (!is_healed_) run_.result.committed_count = oracles().committed_index().value();
 }

@@ -203,7 +203,7 @@ void SimClients::begin_command(uint32_t number, uint64_t lane_number) {
   if (lane.operation.manner() == ClientOperation::GUESSED) send_forged_command(number, lane);
   Client::Execute request = build_request(client, lane);
   if (lane.operation.manner() == ClientOperation::ASKED) {
-    send_once(
+    send_command_once(
         number, lane,
         ExecuteOnceRequest{lane.key.key, lane.key.lifetime, request.command, lane.key.origin});
     request.command = {};
@@ -292,8 +292,9 @@ void SimClients::send_and_restart(uint32_t number, uint64_t lane_number) {
     first_outstanding = std::min(first_outstanding, other.numbered.sequence);
   }
   lane.numbered = {client.kept_session, sequence, first_outstanding};
-  send_once(number, lane,
-            ExecuteRequest{client.kept_session, sequence, first_outstanding, command_of(lane)});
+  send_command_once(
+      number, lane,
+      ExecuteRequest{client.kept_session, sequence, first_outstanding, command_of(lane)});
   lane.originally_sent_at = now();
   const Duration restart_max = ms(params_.workload().attempt_timeout_ms());
   const Duration drawn(
@@ -537,6 +538,8 @@ void SimClients::flush(uint32_t number) {
         client.newest_request = *execute;
         client.newest_reused = false;
       }
+      if (command_in(send.request) != nullptr)
+        workload_.on_send(client.lanes[send.operation_id].id, send.request);
       if (client.links[send.to.value() - 1].refuses) {
         unreached.insert(send.to);
         continue;

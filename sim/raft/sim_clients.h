@@ -199,6 +199,7 @@ class SimClients {
   // ---- sim_clients_stray.cpp
   using Stray = decltype(ClientRequest::operation);
   void send_once(uint32_t client, const Lane& lane, Stray operation);
+  void send_command_once(uint32_t client, const Lane& lane, Stray operation);
   void send_stray(uint32_t client, NodeId node, Stray operation);
   ExecuteOnceRequest harmless_write(uint64_t random) const;
   void use_again(uint32_t client, const Lane& lane);

@@ -20,6 +20,12 @@ void SimClients::send_once(uint32_t client, const Lane& lane, Stray operation) {
   send_stray(client, NodeId(node), std::move(operation));
 }
 
+// The same for the command of the lane's own operation.
+void SimClients::send_command_once(uint32_t client, const Lane& lane, Stray operation) {
+  workload_.on_send(lane.id, {.operation = operation});
+  send_once(client, lane, std::move(operation));
+}
+
 // Returns an increment by 0, or a question about its outcome. All clients share three short-lived
 // keys for this, so a key is used while it lives, after it has expired, and after it is forgotten.
 ExecuteOnceRequest SimClients::harmless_write(uint64_t random) const {

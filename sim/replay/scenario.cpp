@@ -59,7 +59,19 @@ std::string violation_error(const Expect& expect) {
                      expect.violation(), fmt::join(names, ", "));
 }
 
-std::string expect_error(const Expect& expect, int64_t nodes) {
+std::string reply_error(const ExpectedReply& reply, const RunSpec& spec) {
+  if (spec.subject.has_counters(spec.params))
+    return "expect.reply is for other state machines; counters have expect.value";
+  if (!spec.subject.raft_level) return "expect.reply needs a state machine on Tally's nodes";
+  if (!reply.has_operation() || !reply.has_equals())
+    return "expect.reply needs the fields operation and equals";
+  if (reply.operation() >= 1 && reply.operation() <= std::ssize(spec.operations)) return {};
+  return fmt::format("expect.reply names operation {}, but the scenario has {}, counted from 1",
+                     reply.operation(), counted(spec.operations.size(), "operation"));
+}
+
+std::string expect_error(const Expect& expect, const RunSpec& spec) {
+  const int64_t nodes = spec.params.nodes();
   const std::string error = violation_error(expect);
   if (!error.empty()) return error;
   if (expect.ByteSizeLong() == 0) return "expect is empty; add an expectation, or remove the block";
@@ -77,6 +89,9 @@ std::string expect_error(const Expect& expect, int64_t nodes) {
     if (value.counter().empty() || !value.has_equals()) {
       return "expect.value needs the fields counter and equals";
     }
+  }
+  for (const ExpectedReply& reply : expect.reply()) {
+    if (std::string wrong = reply_error(reply, spec); !wrong.empty()) return wrong;
   }
   for (const int64_t node : expect.leader_among()) {
     if (node < 1 || node > nodes) {
@@ -265,6 +280,16 @@ std::string expectation_failure(const Expect& expect, const RunResult& result) {
     return fmt::format("counter {} is {} at the end, not {}", printable(value.counter()), counted,
                        value.equals());
   }
+  for (const ExpectedReply& reply : expect.reply()) {
+    const auto position = static_cast<size_t>(reply.operation() - 1);
+    const bool has_reply = position < result.replies.size() && result.replies[position];
+    if (has_reply && *result.replies[position] == reply.equals()) continue;
+    return fmt::format("operation {} gets {}, but '{}' was expected", reply.operation(),
+                       has_reply
+                           ? fmt::format("the reply '{}'", printable(*result.replies[position]))
+                           : "no reply",
+                       printable(reply.equals()));
+  }
   if (expect.has_committed_min() &&
       result.committed_count < static_cast<uint64_t>(expect.committed_min())) {
     return fmt::format("the number of committed entries is {}, but at least {} were expected",
@@ -409,7 +434,7 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
     return fmt::format("move {} {}", index + 1, plan_error.text);
   }
   error = first_error(scenario.expect(), "", index,
-                      [&](const Expect& expect) { return expect_error(expect, nodes); });
+                      [&](const Expect& expect) { return expect_error(expect, spec); });
   if (!error.empty()) return error_in("expect", index, error);
   error = contradiction_error(scenario);
   return error.empty() ? error : error_in("expect", 0, error);

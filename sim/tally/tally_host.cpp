@@ -171,8 +171,9 @@ void TallyHost::create_node() {
   wal_.emplace(disk_, wal_config_of(env_.params, known_batch_));
   NodeConfig config = node_config();
   config.raft_observer = this;
+  config.apply_observer = this;
   node_ = &own_node_.emplace(config, *this, static_cast<tally::Network&>(*this), *wal_,
-                             env_.workload.make_machine());
+                             env_.workload.machine_for(id(), start_count()));
   own_node_->start();
   if (node_->running()) newest_batch_ = std::max(newest_batch_, wal_->durable_batch());
   check_start();
@@ -199,6 +200,11 @@ void TallyHost::after_raft_step(const Raft& raft, const Output& output) {
   if (!is_start_checked_ || is_crashing()) return;
   oracles_.record_replacements(raft, output.persist_number, output.persist);
   oracles_.after_raft_step(raft, output);
+}
+
+void TallyHost::on_applied(const AppliedEntry& applied) {
+  if (is_start_checked_ && !is_crashing() && !oracles_.violation())
+    env_.workload.on_applied(id(), applied, oracles_);
 }
 
 void TallyHost::destroy_node() {

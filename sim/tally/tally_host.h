@@ -26,7 +26,10 @@ WalConfig wal_config_of(const Params& params, uint64_t known_batch = 0);
 // REQUIRES: the node has started.
 NodeStatus status_of(const Node& node);
 
-class TallyHost : public RaftHost, protected RaftObserver, private tally::Network {
+class TallyHost : public RaftHost,
+                  protected RaftObserver,
+                  protected ApplyObserver,
+                  private tally::Network {
  public:
   // Creates a simulated computer that runs one Tally node. Pass `local_reads` to also run a
   // read-only client on this computer; it may be null.
@@ -114,6 +117,7 @@ class TallyHost : public RaftHost, protected RaftObserver, private tally::Networ
   void after_disk_change(std::string_view file) override;
   void before_raft_step(const Raft& raft, Time now, std::span<const Input> inputs) override;
   void after_raft_step(const Raft& raft, const Output& output) override;
+  void on_applied(const AppliedEntry& applied) override;
 
   void choose_directory_id();
   NodeConfig node_config() const;

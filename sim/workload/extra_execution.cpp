@@ -9,12 +9,13 @@
 #include "core/counter/marks.h"
 #include "core/session/replicated_state.h"
 #include "sim/checker/checker.h"
+#include "sim/workload/executions.h"
 
 namespace tally::sim {
 namespace {
 
 // One increment that has changed its counter.
-struct Execution {
+struct AppliedIncrement {
   std::string counter;
   int64_t delta = 0;
   int64_t value = 0;
@@ -22,48 +23,23 @@ struct Execution {
   const Operation* answered = nullptr;  // the operation that got `value` as its answer
 };
 
-class RecordingCounters final : public StateMachine {
- public:
-  explicit RecordingCounters(std::vector<Execution>& executions) : executions_(executions) {}
-
-  bool apply(LogTime time, std::string_view command, std::string& reply) override {
-    const bool is_accepted = counters_.apply(time, command, reply);
-    std::string_view answers = reply;
-    for (std::string_view next = command; take_operation_name(command); next = command) {
-      take_leading_mark(next);
-      Increment increment;
-      const CounterAnswer answer = !begins_with_change(next) && take_operation(next, increment)
-                                       ? take_answer(answers)
-                                       : take_change_answer(answers).counter;
-      if (increment.delta == 0 || answer.error != CounterAnswer::Error::kNone) continue;
-      executions_.push_back({std::string(increment.name), increment.delta, answer.value});
-    }
-    return is_accepted;
-  }
-  void set_feature_level(FeatureLevel level) override { counters_.set_feature_level(level); }
-  std::string_view essence_of(std::string_view command) const override {
-    return counters_.essence_of(command);
-  }
-  std::string name() const override { return counters_.name(); }
-  std::string command_error(std::string_view /*command*/) const override { return {}; }
-  bool read(std::string_view /*query*/, std::string& /*reply*/) const override { return false; }
-  uint64_t hash() const override { return 0; }
-  std::unique_ptr<SnapshotSource> begin_snapshot() override { return nullptr; }
-  std::unique_ptr<StateMachine> make_new() const override { return nullptr; }
-  std::string load(std::string_view /*item*/) override { return {}; }
-
- private:
-  Counters counters_;
-  std::vector<Execution>& executions_;
-};
-
-std::vector<Execution> executions_in(const std::vector<Entry>& log) {
-  std::vector<Execution> all;
-  ReplicatedState state(std::make_unique<RecordingCounters>(all));
+std::vector<AppliedIncrement> increments_in(const std::vector<Entry>& log) {
+  std::vector<AppliedIncrement> all;
+  ReplicatedState state(std::make_unique<Counters>());
   for (const Entry& entry : log) {
-    size_t position = all.size();
-    state.apply(entry);
-    while (position < all.size()) all[position++].entry = entry.index;
+    for (const Execution& one : executions_of(entry, state.apply(entry))) {
+      std::string_view command = one.request.command;
+      std::string_view answers = one.reply;
+      for (std::string_view next = command; take_operation_name(command); next = command) {
+        take_leading_mark(next);
+        Increment increment;
+        const CounterAnswer answer = !begins_with_change(next) && take_operation(next, increment)
+                                         ? take_answer(answers)
+                                         : take_change_answer(answers).counter;
+        if (increment.delta == 0 || answer.error != CounterAnswer::Error::kNone) continue;
+        all.push_back({std::string(increment.name), increment.delta, answer.value, entry.index});
+      }
+    }
   }
   return all;
 }
@@ -74,10 +50,10 @@ std::optional<ExtraExecution> find_extra_execution(const std::vector<Entry>& log
                                                    const History& history, const Denials& denials,
                                                    const std::string& counter, Duration patience) {
   using Status = Operation::Status;
-  std::vector<Execution> all = executions_in(log);
+  std::vector<AppliedIncrement> all = increments_in(log);
   // A counter moves in one direction, so an answer belongs to one execution.
-  std::map<std::tuple<std::string_view, int64_t, int64_t>, Execution*> by_answer;
-  for (Execution& one : all) by_answer[{one.counter, one.delta, one.value}] = &one;
+  std::map<std::tuple<std::string_view, int64_t, int64_t>, AppliedIncrement*> by_answer;
+  for (AppliedIncrement& one : all) by_answer[{one.counter, one.delta, one.value}] = &one;
   std::vector<LogIndex> own_entries(history.size());
   for (size_t i = 0; i < history.size(); ++i) {
     const Operation& operation = history[i];
@@ -96,7 +72,7 @@ std::optional<ExtraExecution> find_extra_execution(const std::vector<Entry>& log
   }
   int64_t earliest_ns = 0;
   for (size_t k = 0; k < all.size(); ++k) {
-    const Execution& one = all[k];
+    const AppliedIncrement& one = all[k];
     if (one.answered != nullptr) earliest_ns = std::max(earliest_ns, one.answered->invoke_ns);
     if (one.answered != nullptr || one.counter != counter) continue;
     // The least is the likeliest. An operation with an unknown outcome may have one execution.

@@ -16,6 +16,7 @@
 #include "sim/plan/plan.h"
 #include "sim/plan/streams.h"
 #include "sim/workload/counters_model.h"
+#include "sim/workload/executions.h"
 #include "sim/world/client_schedule.h"
 #include "sim/world/narrator.h"
 #include "sim/world/oracles.h"
@@ -84,33 +85,19 @@ struct Executed {
   std::string reply;
 };
 
-// Lets ReplicatedState, which recognises repeated requests, execute a log on a CountersModel.
-class ModelMachine final : public StateMachine {
- public:
-  ModelMachine(CountersModel& model, std::vector<Executed>& executed)
-      : model_(model), executed_(executed) {}
-
-  void pass_time(LogTime /*from*/, LogTime to) override { model_.set_time(to); }
-  bool apply(LogTime /*time*/, std::string_view command, std::string& reply) override {
-    if (!is_for_window(command)) return true;
-    const bool is_accepted = model_.apply(command, reply);
-    executed_.push_back({std::string(command), is_accepted, reply});
-    return is_accepted;
+// Lets `model` execute what a node executes in `entry`. `state` recognises repeated requests.
+std::vector<Executed> execute_on(CountersModel& model, ReplicatedState& state, const Entry& entry) {
+  const std::vector<Execution> executions = executions_of(entry, state.apply(entry));
+  model.set_time(state.log_time());
+  std::vector<Executed> executed;
+  for (const Execution& each : executions) {
+    if (!is_for_window(each.request.command)) continue;
+    Executed& one = executed.emplace_back();
+    one.command = each.request.command;
+    one.is_accepted = model.apply(one.command, one.reply);
   }
-
-  // Executing a log needs none of these.
-  std::string name() const override { return {}; }
-  std::string command_error(std::string_view /*command*/) const override { return {}; }
-  bool read(std::string_view /*query*/, std::string& /*reply*/) const override { return false; }
-  uint64_t hash() const override { return 0; }
-  std::unique_ptr<SnapshotSource> begin_snapshot() override { return nullptr; }
-  std::unique_ptr<StateMachine> make_new() const override { return nullptr; }
-  std::string load(std::string_view /*item*/) override { return {}; }
-
- private:
-  CountersModel& model_;
-  std::vector<Executed>& executed_;
-};
+  return executed;
+}
 
 std::string lifetime_text(std::optional<uint64_t> left_ms) {
   return left_ms ? fmt::format("{} ms left", *left_ms) : "no lifetime";
@@ -183,11 +170,10 @@ void LifetimeWorkload::judge_lifetimes(Oracles& oracles) {
   }
   CountersModel model;
   std::vector<Executed> executed;
-  ReplicatedState state(std::make_unique<ModelMachine>(model, executed));
+  ReplicatedState state(make_machine());
   auto next = answered.begin();
   for (LogIndex index(0); index.value() <= plain_.log().size(); ++index) {
-    executed.clear();
-    if (index != LogIndex(0)) state.apply(plain_.log()[index.value() - 1]);
+    if (index != LogIndex(0)) executed = execute_on(model, state, plain_.log()[index.value() - 1]);
     for (const Executed& one : executed) {
       const LogIndex earlier = std::exchange(last_executions[one.command], index);
       if (--allowed[one.command] >= 0) continue;

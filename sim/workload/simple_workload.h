@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -19,13 +20,27 @@
 namespace tally::sim {
 
 // A second implementation of your state machine, which the simulator uses to compute the expected
-// replies. Keep it simple: it may be slow, and needs no snapshots. Its two functions work like
-// those of StateMachine.
+// replies. Keep it simple: it may be slow, and needs no snapshots. Its functions work like those of
+// StateMachine.
 class Model {
  public:
   virtual ~Model() = default;
   virtual bool apply(LogTime time, std::string_view command, std::string& reply) = 0;
   virtual bool read(std::string_view query, std::string& reply) const = 0;
+  // Override this if some of your data expires. Otherwise, the model cannot know of an expiry until
+  // the next command, and your own state machine answers the queries in between.
+  virtual void pass_time(LogTime /*from*/, LogTime /*to*/) { ignores_time_ = true; }
+  bool ignores_time() const { return ignores_time_; }
+
+ private:
+  bool ignores_time_ = false;
+};
+
+// What the state machine has replied to a command or a query of a client.
+struct Reply {
+  std::string request;
+  std::string text;
+  bool is_accepted = false;
 };
 
 // Generates the commands and queries that the simulator sends to your state machine. The answers
@@ -53,6 +68,16 @@ struct SimpleWorkload {
   Text command_text = {};
   Text query_text = {};
   Text reply_text = {};
+
+  // Optional: returns a command that builds on the replies that this client has got, the newest
+  // last. There is at least one. Return an empty string to leave the choice to `command`. The
+  // result must depend only on the arguments.
+  std::function<std::string(uint64_t random, std::span<const Reply> replies)> follow_up = {};
+
+  // Optional: returns the previous version of your state machine, in its initial state. In some
+  // runs, nodes then change between the two versions whenever they restart. These runs have only
+  // commands that both versions accept.
+  std::function<std::unique_ptr<StateMachine>()> make_previous = {};
 };
 
 }  // namespace tally::sim

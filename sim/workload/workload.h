@@ -11,6 +11,8 @@ struct SimpleWorkload;
 
 // Counters, or what workload.map or workload.records chooses.
 Requests built_in_requests();
+// Says why these two cannot be simulated, or returns "".
+std::string workload_error(const StateMachine& machine, const SimpleWorkload& requests);
 Requests machine_requests(const StateMachine& machine, const SimpleWorkload& requests);
 
 }  // namespace tally::sim

@@ -1,8 +1,24 @@
 #include "sim/world/client_schedule.h"
 
 #include <algorithm>
+#include <map>
 
 namespace tally::sim {
+namespace {
+
+uint64_t lane_of(const ClientOperation& operation) {
+  return static_cast<uint64_t>(operation.client()) * kLanesPerClient + 1 +
+         static_cast<uint64_t>(operation.lane());
+}
+
+}  // namespace
+
+std::vector<OperationId> ids_of(const std::vector<ClientOperation>& given) {
+  std::map<uint64_t, uint64_t> counts;
+  std::vector<OperationId> ids;
+  for (const ClientOperation& each : given) ids.push_back({lane_of(each), ++counts[lane_of(each)]});
+  return ids;
+}
 
 ClientSchedule::ClientSchedule(uint64_t seed, const Params& params,
                                const std::vector<ClientOperation>& given, EventQueue& queue,
@@ -14,10 +30,7 @@ ClientSchedule::ClientSchedule(uint64_t seed, const Params& params,
 void ClientSchedule::give(const std::vector<ClientOperation>& given) {
   given_.clear();
   if (!given.empty()) given_.resize(last_ordinary_lane(params_.workload()) + 1);
-  for (const ClientOperation& operation : given) {
-    const auto first_lane = static_cast<uint64_t>(operation.client()) * kLanesPerClient + 1;
-    given_[first_lane + static_cast<uint64_t>(operation.lane())].push_back(operation);
-  }
+  for (const ClientOperation& operation : given) given_[lane_of(operation)].push_back(operation);
 }
 
 void ClientSchedule::release_until(VirtualTime end) {

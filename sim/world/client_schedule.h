@@ -34,6 +34,9 @@ inline uint32_t client_of_lane(uint64_t number) {
   return static_cast<uint32_t>((number - 1) / kLanesPerClient);
 }
 
+// Returns the ids that the operations of a scenario get.
+std::vector<OperationId> ids_of(const std::vector<ClientOperation>& given);
+
 // Each simulated client runs its operations in numbered "lanes", which are like threads. The
 // ordinary clients, which use the network, own the lanes 1 to N. This function returns N. Clients
 // that run inside a node's process use the lanes from N + 1 on.

@@ -42,7 +42,7 @@ struct HostEnv {
   const Params& params;
   EventQueue& queue;
   SimNetwork& network;
-  const Workload& workload;
+  Workload& workload;
   SimTcp* tcp = nullptr;  // null: the hosts have no sockets
 };
 

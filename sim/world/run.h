@@ -123,11 +123,18 @@ struct TestRun {
   std::vector<uint64_t> spins;
 };
 
-// The verdict on a run, and what was recorded about it. sim/cli/runner/packing.cpp lists the fields
-// that a run in a child process sends back.
 // With the name of a node, this counts the runs in which it has served a final read from its data.
 inline constexpr std::string_view kDataRead = "data_read_at_";
+// These count what a state machine other than the counters has done.
+inline constexpr const char* kMachineCommands = "machine_commands";
+inline constexpr const char* kMachineQueries = "machine_queries";
+inline constexpr const char* kMachineExpiries = "machine_expiries";
+inline constexpr const char* kMachineLoads = "machine_snapshots_loaded";
+inline constexpr const char* kMachineUpdates = "machine_updates";
+inline constexpr const char* kMachineRollbacks = "machine_rollbacks";
 
+// The verdict on a run, and what was recorded about it. sim/cli/runner/packing.cpp lists the fields
+// that a run in a child process sends back.
 struct RunResult {
   // How the run ended:
   // - kOk: the run has passed.
@@ -184,7 +191,7 @@ struct RunResult {
   AnswerCounts answers;
   // Only for Tally's nodes (see longest_time_without_service()).
   Duration longest_without_service{0};
-  // See RaftCluster::reached(), and kDataRead.
+  // See RaftCluster::reached(), kDataRead and kMachineCommands.
   std::map<std::string, uint64_t> reached;
   // What the user should know although it changes no verdict, and how often it has happened.
   std::map<std::string, uint64_t> remarks;
@@ -206,6 +213,8 @@ struct RunResult {
   Cycle cycle;  // of a violation of Oracle::kIsolation
   // The final values of all counters that the clients have incremented.
   std::map<std::string, int64_t> values;
+  // For each of RunSpec::operations, what Workload::reply_to() knows.
+  std::vector<std::optional<std::string>> replies;
   // How many messages the network has corrupted on purpose. The receivers must reject them.
   uint64_t frames_corrupted = 0;
   // How the changes of the members have ended.

@@ -17,6 +17,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,7 +27,12 @@
 #include "core/state_machine.h"
 #include "core/types.h"
 #include "core/wire/entry.h"
+#include "core/wire/message.h"
 #include "sim/plan/scenario.pb.h"
+
+namespace tally {
+struct AppliedEntry;  // see core/session/replicated_state.h
+}
 
 namespace tally::sim {
 
@@ -74,8 +80,12 @@ class Workload {
  public:
   virtual ~Workload() = default;
 
-  // Returns a state machine in its initial state. Each simulated node gets one when it starts.
+  // Returns a state machine in its initial state.
   virtual std::unique_ptr<StateMachine> make_machine() const = 0;
+  // The same for a node of Tally that starts now. `start_count` includes this start.
+  virtual std::unique_ptr<StateMachine> machine_for(NodeId /*node*/, uint64_t /*start_count*/) {
+    return make_machine();
+  }
   // Returns true if the requests are those of core/counter/operations.h.
   virtual bool has_counters() const { return false; }
 
@@ -96,8 +106,7 @@ class Workload {
   // function chooses that command and stores it in `operation`.
   virtual void choose_probe(ClientOperation& operation) const = 0;
   // Encodes `operation` as the bytes that the client sends: a query if operation.get() is true, and
-  // otherwise a command. You may embed `id` in a command, to recognise that command in the Raft log
-  // later.
+  // otherwise a command.
   virtual std::string request(const OperationId& id, const ClientOperation& operation) const = 0;
   // Returns a command that a simulated attacker sends while pretending to be the client of
   // `operation`. The nodes must reject it. Choose a command that changes the state, so that the
@@ -106,8 +115,12 @@ class Workload {
 
   // ---- Judging the answers
 
+  // Called whenever a client sends the command of the operation `id` in Tally's own protocol.
+  virtual void on_send(const OperationId& /*id*/, const ClientRequest& /*request*/) {}
   // Tells the workload that `entry` has just been committed. Called once per entry, in log order.
   virtual void on_commit(const Entry& entry) { static_cast<void>(entry); }
+  // Called whenever a node of Tally has applied an entry, which may be before on_commit().
+  virtual void on_applied(NodeId /*node*/, const AppliedEntry& /*applied*/, Oracles& /*oracles*/) {}
   // Stores an operation and its result (`result`), to be checked after the run. Called once for
   // each operation that a client has sent, even if the client got no answer.
   //
@@ -125,6 +138,10 @@ class Workload {
   // `final_state` is the state machine of the node that has applied most of the log. It is null if
   // `oracles` already has a violation, or if the nodes could not recover at the end of the run.
   virtual void judge(const StateMachine* final_state, Oracles& oracles, RunResult& result) = 0;
+  // Returns what the state machine has replied to a recorded operation, if that is known.
+  virtual std::optional<std::string> reply_to(const OperationId& /*id*/) const { return {}; }
+  // Adds to RunResult::reached.
+  virtual void add_counts(std::map<std::string, uint64_t>& /*counts*/) const {}
 
   // ---- Words for the trace
 

@@ -4,6 +4,8 @@
 
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/machine_call.h"
+#include "core/text.h"
 #include "sim/plan/plan.h"
 #include "sim/world/stages.h"
 
@@ -20,6 +22,21 @@ Tracing tracing_of(const RunSpec& spec) {
 
 uint64_t first_seed_of(const RunSpec& spec) {
   return has_stages(spec.params) ? static_cast<uint64_t>(spec.params.boot_seed()) : spec.seed;
+}
+
+// Says what the state machine was working on when the run broke down, if anything.
+FailureText machine_call_text(const Workload& workload) {
+  const MachineCall call = std::exchange(machine_call, {});
+  std::string text;
+  if (!call.query.empty()) {
+    text = fmt::format("This was in the query '{}'", workload.query_text(call.query));
+  } else if (!call.command.empty()) {
+    text = fmt::format("This was in the command '{}'", workload.command_text(call.command));
+    if (call.entry != LogIndex(0)) text += fmt::format(" of entry {}", call.entry.value());
+  } else if (call.entry != LogIndex(0)) {
+    text = fmt::format("This was in entry {}, outside of any command", call.entry.value());
+  }
+  return FailureText::sentence(printable(text));
 }
 
 }  // namespace
@@ -329,7 +346,8 @@ RunResult World::result_of_failed_check(const std::string& message) {
                             named == std::string::npos ? message : message.substr(named));
   print_trail();
   cluster_->on_breakdown("the simulator has failed: " + message);
-  give_verdict(Violation{Oracle::kCheck, clause, message, event_count_});
+  give_verdict(
+      Violation{Oracle::kCheck, clause, message + machine_call_text(*workload_), event_count_});
   result_.digest = digest_.value();
   result_.checkpoints = digest_.checkpoints();
   Digest with_this_event = digest_;

@@ -1,6 +1,6 @@
 // Tests what needs three real nodes and a clock: feature levels, ticks, the log that a leader keeps
-// for a follower with a snapshot, and the limit on stored replies. Time moves in steps of 1 ms.
-// Each message and each write takes one step.
+// for a follower with a snapshot, the limit on stored replies, and the comparison of states. Time
+// moves in steps of 1 ms. Each message and each write takes one step.
 #include <gtest/gtest.h>
 
 #include <array>
@@ -391,6 +391,202 @@ TEST_F(GroupTest, StoredRepliesHaveALimitThatSparesShortCommands) {
   EXPECT_EQ(hoard(sequence + 1, 2).reason, Reason::kBusy);
   run(milliseconds(20));
   EXPECT_EQ(leader().state().stored_reply_bytes(), 0u);
+}
+
+// ---- The comparison of states
+
+class ComparisonTest : public GroupTest {
+ protected:
+  // Like run(), but the nodes exchange their hashes once a second.
+  void run_seconds(int count, bool writes = false) {
+    for (int second = 0; second < count; ++second) {
+      for (const Time end = now_ + seconds(1); now_ < end; run(milliseconds(100))) {
+        if (writes) execute(Increment{.name = "load", .delta = 1});
+      }
+      exchange_hashes();
+    }
+  }
+  void exchange_hashes() {
+    for (uint64_t from = 1; from <= 3; ++from) {
+      for (uint64_t to = 1; to <= 3; ++to) {
+        if (from != to && nodes_[from] && nodes_[to])
+          nodes_[to]->report_hashes(NodeId(from), nodes_[from]->comparison().report());
+      }
+    }
+  }
+  // Changes the state of one node behind the back of the log.
+  void spoil(uint64_t id, int64_t delta) {
+    std::string reply;
+    const_cast<ReplicatedState&>(nodes_[id]->state())
+        .machine()
+        .apply(LogTime(0), increment_command({.name = "hits", .delta = delta}).view(), reply);
+  }
+  void write() { ASSERT_EQ(execute(Increment{.name = "hits", .delta = 1}).outcome, Outcome::kOk); }
+  ClientResponse ask_node(uint64_t node, decltype(ClientRequest::operation) operation) {
+    const uint64_t id = ++last_id_;
+    nodes_[node]->receive(
+        {kFirstClient, Endpoint(node), ClientRequest{.request_id = id, .operation = operation}});
+    while (!answers_.contains(id)) run(milliseconds(1));
+    return answers_[id];
+  }
+  std::string outvoted() const {
+    std::string ids;
+    for (uint64_t id = 1; id <= 3; ++id) {
+      if (nodes_[id] && nodes_[id]->raft().is_outvoted()) ids += std::to_string(id);
+    }
+    return ids;
+  }
+  using Differences = std::map<NodeId, LogIndex>;
+  const Differences& differences(uint64_t id) { return nodes_[id]->comparison().differences(); }
+  LogIndex last() { return leader().raft().log().last_index(); }
+};
+
+TEST_F(ComparisonTest, EqualStatesAreComparedUnderLoadAndAtRest) {
+  start_all();
+  run_seconds(12, /*writes=*/true);
+  const LogIndex under_load = nodes_[3]->comparison().judged_index();
+  EXPECT_GT(under_load, LogIndex(10));
+  EXPECT_LT(under_load, last());
+  run_seconds(2);
+  for (uint64_t id = 1; id <= 3; ++id) {
+    EXPECT_EQ(nodes_[id]->comparison().judged_index(), last());
+    EXPECT_TRUE(differences(id).empty());
+  }
+  EXPECT_EQ(outvoted(), "");
+}
+
+TEST_F(ComparisonTest, AnOutvotedFollowerPassesEveryRequestOn) {
+  start_all();
+  spoil(3, 100);
+  write();
+  run_seconds(2);
+  EXPECT_EQ(outvoted(), "3");
+  EXPECT_EQ(differences(1), (Differences{{NodeId(3), last()}}));
+  EXPECT_EQ(differences(3), (Differences{{NodeId(1), last()}, {NodeId(2), last()}}));
+  const std::string query = value_query("hits");
+  for (const QueryRequest& read :
+       {QueryRequest{query}, {query, {Term(0), LogIndex(1)}}, {query, {}, /*stale=*/true}}) {
+    EXPECT_EQ(first_answer(ask_node(3, read).reply).value, 1);
+  }
+  const Bytes increment = increment_command({.name = "hits", .delta = 1});
+  EXPECT_EQ(first_answer(ask_node(3, ExecuteRequest{session_, 2, 2, increment}).reply).value, 2);
+  EXPECT_TRUE(nodes_[3]->is_out_of_reach(LogIndex(1))) << "so the Redis port asks the leader";
+  run(seconds(1));
+  EXPECT_EQ(counters(3).value("hits"), 102) << "nothing is deleted";
+
+  nodes_[1].reset();
+  nodes_[2].reset();
+  run(seconds(5));
+  EXPECT_EQ(ask_node(3, QueryRequest{query, {}, /*stale=*/true}).outcome, Outcome::kNotApplied);
+  EXPECT_EQ(nodes_[3]->raft().role(), Raft::Role::kFollower) << "it does not campaign";
+}
+
+TEST_F(ComparisonTest, AnOutvotedLeaderHandsOverDespiteItsPriority) {
+  start_all();
+  spoil(1, 100);
+  run_seconds(12, /*writes=*/true);
+  EXPECT_EQ(outvoted(), "1");
+  EXPECT_EQ(leader().raft().id(), NodeId(2));
+  leader().request_transfer(NodeId(1));
+  run_seconds(20);
+  EXPECT_EQ(leader().raft().id(), NodeId(2));
+}
+
+TEST_F(ComparisonTest, AnOutvotedLeaderAnswersNothingFromItsState) {
+  start_all();
+  spoil(1, 100);
+  write();
+  run(seconds(2));
+  const uint64_t id = ++last_id_;
+  nodes_[1]->receive({kFirstClient, Endpoint(1),
+                      ClientRequest{.request_id = id,
+                                    .operation = ExecuteRequest{
+                                        session_, 2, 2, increment_command({.name = "hits"})}}});
+  nodes_[1]->receive(
+      {kFirstClient, Endpoint(1),
+       ClientRequest{.request_id = ++last_id_, .operation = QueryRequest{value_query("hits")}}});
+  nodes_[1]->wake();
+  exchange_hashes();
+  EXPECT_EQ(ask_node(1, QueryRequest{value_query("hits")}).outcome, Outcome::kNotApplied);
+  run(seconds(1));
+  EXPECT_EQ(answers_.at(id).outcome, Outcome::kUnknown);
+  EXPECT_EQ(answers_.at(id + 1).outcome, Outcome::kNotApplied);
+}
+
+TEST_F(ComparisonTest, AnOutvotedNodeWithTheNewestEntriesLeadsOnlyToPassThemOn) {
+  start_all();
+  spoil(2, 100);
+  write();
+  run_seconds(2);
+  ASSERT_EQ(outvoted(), "2");
+  delay_to_third_ = seconds(1000);
+  write();
+  nodes_[1].reset();
+  delay_to_third_ = {};
+  run_seconds(10);
+  EXPECT_EQ(leader().raft().id(), NodeId(3));
+  EXPECT_EQ(outvoted(), "2");
+  EXPECT_EQ(counters(3).value("hits"), 2);
+}
+
+TEST_F(ComparisonTest, AnOutvotedLeaderSendsNoSnapshot) {
+  config_.kept_log_bytes = 0;
+  start_all();
+  spoil(2, 100);
+  write();
+  run_seconds(2);
+  delay_to_third_ = seconds(1000);
+  write();
+  write();
+  run(seconds(1));
+  nodes_[2]->request_snapshot();
+  run(seconds(1));
+  nodes_[1].reset();
+  delay_to_third_ = {};
+  run_seconds(10);
+  EXPECT_GT(note_counts_[NoteKind::snapshot_needed], 0);
+  EXPECT_EQ(counters(3).value("hits"), 1);
+}
+
+TEST_F(ComparisonTest, WithoutAMajorityAllNodesGoOn) {
+  start_all();
+  spoil(2, 100);
+  spoil(3, 200);
+  write();
+  run_seconds(2);
+  EXPECT_EQ(outvoted(), "");
+  for (uint64_t id = 1; id <= 3; ++id) EXPECT_EQ(differences(id).size(), 2u);
+}
+
+TEST_F(ComparisonTest, ANodeServesAgainOnceItAgrees) {
+  start_all();
+  spoil(3, 100);
+  write();
+  run_seconds(2);
+  ASSERT_EQ(outvoted(), "3");
+  spoil(3, -100);
+  write();
+  run_seconds(2);
+  EXPECT_EQ(outvoted(), "");
+  for (uint64_t id = 1; id <= 3; ++id) EXPECT_TRUE(differences(id).empty());
+}
+
+TEST_F(ComparisonTest, ARestartedNodeBelievesItsPeersUntilItIsCompared) {
+  config_.kept_log_bytes = 0;
+  start_all();
+  spoil(3, 100);
+  write();
+  run_seconds(2);
+  leader().request_snapshot();
+  run(seconds(1));
+  start(3);
+  nodes_[3]->report_hashes(NodeId(1), nodes_[1]->comparison().report());
+  EXPECT_EQ(outvoted(), "3");
+  run(seconds(1));
+  ASSERT_EQ(nodes_[3]->state().loaded_index(), last());
+  run_seconds(2);
+  EXPECT_EQ(outvoted(), "");
+  EXPECT_TRUE(differences(1).empty());
 }
 
 }  // namespace

@@ -32,6 +32,7 @@ tests:
          values: "1300000x120"}
       - {series: 'tally_redis_refused_total{job="tally", reason="name"}', values: "7x120"}
       - {series: 'tally_redis_refused_total{job="tally", reason="moved"}', values: "0+9x120"}
+      - {series: 'tally_peer_differs_at{job="tally", instance="a", peer="2"}', values: "0x120"}
       - {series: 'tally_sessions{job="tally", instance="a"}', values: "500x120"}
       - {series: 'tally_sessions_max{job="tally", instance="a"}', values: "1000x120"}
     promql_expr_test:
@@ -74,6 +75,7 @@ tests:
       - {series: 'tally_certificate_expiry_timestamp_seconds{job="tally", instance="a"}',
          values: "1200000x120"}
       - {series: 'tally_redis_refused_total{job="tally", reason="name"}', values: "0x115 1x5"}
+      - {series: 'tally_peer_differs_at{job="tally", instance="a", peer="2"}', values: "17x120"}
       - {series: 'tally_keys{job="tally", instance="a"}', values: "900x120"}
       - {series: 'tally_keys_max{job="tally", instance="a"}', values: "1000x120"}
     promql_expr_test:
@@ -97,3 +99,4 @@ tests:
           - {labels: '{alertname="TallyOverloaded"}', value: 1}
           - {labels: '{alertname="TallyRefusesRequests"}', value: 1}
           - {labels: '{alertname="TallySlow"}', value: 1}
+          - {labels: '{alertname="TallyStatesDiffer"}', value: 1}

@@ -32,13 +32,11 @@ class LogWitnessTest : public ::testing::Test {
   // Pretends that the cluster has committed a client's `command`. To simulate a retry, call this
   // again with the same `key`.
   void commit(const OperationId& id, const std::string& command, uint64_t key) {
-    const std::string bytes = workload_.request(id, operation(command));
+    const ClientRequest request{
+        .operation = ExecuteOnceRequest{{key, 0}, std::chrono::seconds(1), Bytes(command)}};
+    if (id != OperationId()) workload_.on_send(id, request);
     workload_.on_commit({++last_index_, Term(1), LogTime(1), EntryType::kCommand,
-                         data_of({.kind = LogCommand::Kind::kExecuteOnce,
-                                  .key = {key, 0},
-                                  .key_lifetime_ns = 1'000'000'000,
-                                  .key_count_max = 100,
-                                  .command = bytes})});
+                         data_of(log_command_of(request, {}))});
   }
   void record_answer(const OperationId& id, const std::string& request,
                      const OperationResult& result) {
@@ -60,7 +58,7 @@ class LogWitnessTest : public ::testing::Test {
  private:
   const StringMap map_{};
   const SimpleWorkload requests_ = string_map_workload();
-  LogWitness workload_{1, map_, requests_};
+  LogWitness workload_{1, calm_params(), map_, requests_};
   LogIndex last_index_;
 };
 

@@ -36,3 +36,7 @@ tally_public_library(server CODE tally_server PACKAGES Threads::Threads OpenSSL:
 tally_public_library(simulator CODE tally_simulator PACKAGES Threads::Threads)
 tally_public_library(server_simulator CODE tally_simulator tally_sim_server
   PACKAGES Threads::Threads OpenSSL::SSL)
+# The stack of a crash needs source lines, also in a project that has chosen no build type.
+foreach(name simulator server_simulator)
+  target_compile_options(tally_public_${name} INTERFACE $<$<CONFIG:>:-g>)
+endforeach()

@@ -248,7 +248,8 @@ std::string result_text(const RunResult& result, const sim::Subject& subject,
                           result.committed_count == 1 ? "entry" : "entries");
   }
   text += labelled("tested", tested);
-  text += wording.checked(result) + excuse_rows(result) + remark_rows(result.remarks) +
+  text += wording.checked(result) + machine_row(result.reached) + excuse_rows(result) +
+          remark_rows(result.remarks) +
           dropped_variables_row(subject, result.test ? &*result.test : nullptr, result.is_ok()) +
           advice_text(result, subject, flags);
   text += labelled_command("replay", run_command_line(result.seed, flags));
@@ -317,6 +318,25 @@ std::string remark_rows(const std::map<std::string, uint64_t>& remarks) {
   for (const auto& [remark, count] : remarks)
     text += labelled("remark", fmt::format("{} ({})", remark, counted(count, "time")));
   return text;
+}
+
+std::string machine_row(const std::map<std::string, uint64_t>& counts) {
+  const auto count_of = [&](const char* name) {
+    return counts.contains(name) ? counts.at(name) : 0;
+  };
+  if (count_of(sim::kMachineCommands) + count_of(sim::kMachineLoads) == 0) return {};
+  const uint64_t queries = count_of(sim::kMachineQueries);
+  const uint64_t expiries = count_of(sim::kMachineExpiries);
+  std::string text =
+      fmt::format("{}, {} {}, {} {}, {}", counted(count_of(sim::kMachineCommands), "command"),
+                  with_commas(queries), queries == 1 ? "query" : "queries", with_commas(expiries),
+                  expiries == 1 ? "expiry" : "expiries",
+                  counted(count_of(sim::kMachineLoads), "loaded snapshot"));
+  if (const uint64_t updates = count_of(sim::kMachineUpdates); updates > 0) {
+    text += fmt::format(", {}, {}", counted(updates, "update"),
+                        counted(count_of(sim::kMachineRollbacks), "rollback"));
+  }
+  return labelled("class", text);
 }
 
 std::string changed_inputs_text(const std::vector<std::string>& changes) {

@@ -83,6 +83,8 @@ std::string printable_lines(std::string_view text);
 std::string remarks_text(const std::map<std::string, uint64_t>& remarks);
 std::string remark_rows(const std::map<std::string, uint64_t>& remarks);  // for the terminal
 std::string changed_inputs_text(const std::vector<std::string>& changes);
+// Says what a state machine other than the counters has done, if `counts` has kMachineCommands.
+std::string machine_row(const std::map<std::string, uint64_t>& counts);
 
 // Returns the exit code of `command`, or that of a failure if stdout could not be written.
 int flush_after(const std::function<int()>& command);

@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "core/check.h"
+#include "sim/cli/runner/crash_stack.h"
 
 namespace tally::tools {
 namespace {
@@ -24,6 +25,7 @@ constexpr std::array kSignals = {Signal{SIGSEGV, "segmentation fault"}, Signal{S
                                  Signal{SIGABRT, "it has called abort()"}};
 
 bool is_reporting = false;
+int object_count = 0;
 
 void stop_reporting() {
   is_reporting = false;
@@ -41,16 +43,20 @@ void stop_reporting() {
 }
 
 void on_signal(int number) {
+  remember_crash_stack(__builtin_return_address(0));
   for (const Signal& each : kSignals) {
     if (each.number == number) report(each.text);
   }
 }
 
 void on_exit() {
-  if (is_reporting) report("it has called exit()");
+  if (!is_reporting) return;
+  remember_crash_stack(__builtin_return_address(0));
+  report("it has called exit()");
 }
 
 void on_terminate() {
+  remember_crash_stack(__builtin_return_address(0));
   try {
     if (std::current_exception()) throw;
   } catch (const std::exception& error) {
@@ -64,6 +70,7 @@ void on_terminate() {
 }  // namespace
 
 CrashReports::CrashReports() {
+  ++object_count;
   is_reporting = true;
   // After a stack overflow, the signal handler needs a stack of its own.
   static std::array<char, 8 << 20> memory;
@@ -77,7 +84,9 @@ CrashReports::CrashReports() {
   std::set_terminate(on_terminate);
 }
 
-CrashReports::~CrashReports() { stop_reporting(); }
+CrashReports::~CrashReports() {
+  if (--object_count == 0) stop_reporting();
+}
 
 }  // namespace tally::tools
 
@@ -87,5 +96,6 @@ CrashReports::~CrashReports() { stop_reporting(); }
 extern "C" void __assert_fail(const char* condition, const char* file, unsigned line,
                               const char* /*function*/) noexcept {
   tally::tools::stop_reporting();
+  tally::tools::remember_crash_stack(__builtin_return_address(0));
   tally::check_failed(file, static_cast<int>(line), condition);
 }

@@ -1,5 +1,5 @@
-// The simulator can test systems other than Tally, such as other Raft libraries. They run in the
-// simulator's own process, so their crash would kill the simulator before it could explain the run.
+// A user's state machine, or a system other than Tally, runs in the simulator's own process. So its
+// crash would kill the simulator before it could explain the run.
 // CrashReports catches such a crash, and reports it as a failure of the run.
 #pragma once
 

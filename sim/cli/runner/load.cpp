@@ -128,7 +128,6 @@ std::string open_subject(const SubjectChoice& choice, const sim::ClusterSource& 
 std::string fit_to_subject(LoadedRun& loaded) {
   if (!loaded.is_built_in) return {};
   const auto misfit = loaded.subject.planner->adapt(loaded.subject, loaded.scenario);
-  loaded.is_misfit = misfit.has_value();
   if (!misfit) return {};
   return fmt::format("the scenario {} does not fit this system: {}", loaded.scenario.name(),
                      *misfit);

@@ -50,9 +50,8 @@ struct LoadedRun {
   sim::Scenario scenario;
   sim::FieldLocations locations;        // the position in the file of each part of the scenario
   std::optional<sim::Capsule> capsule;  // set only if the file is a capsule
-  bool is_misfit = false;        // load() has refused one of Tally's scenarios for another system
-  bool is_built_in = false;      // it is one of Tally's scenarios
-  bool blames_computer = false;  // load() has failed, and the user's input is not at fault
+  bool is_built_in = false;             // it is one of Tally's scenarios
+  bool blames_computer = false;         // load() has failed, and the user's input is not at fault
 };
 
 // Loads a scenario or a saved failing run. `name_or_file` is one of:

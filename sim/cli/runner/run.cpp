@@ -20,6 +20,7 @@
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/confirm.h"
 #include "sim/cli/runner/crash_reports.h"
+#include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/load.h"
 #include "sim/cli/runner/seeds.h"
 #include "sim/cli/runner/supervisor.h"
@@ -41,12 +42,21 @@ using WallClock = std::chrono::steady_clock;
 sim::World* current_world = nullptr;
 const ResultHandler* current_result_handler = nullptr;
 
+// Returns true for a state machine or a system that a user has linked into the simulator.
+bool has_users_code(const sim::Subject& subject) {
+  if (!subject.source.empty()) return false;
+  return !is_tallys_own(subject) || (subject.raft_level && !subject.requests.has_counters);
+}
+
 void report_failed_check(const std::string& message) {
   if (current_world == nullptr) {
     fmt::print(stderr, "{}\n", message);
     std::abort();
   }
   RunResult result = current_world->result_of_failed_check(message);
+  // Tally's own stacks would change its stories with every edit.
+  if (result.violation && has_users_code(current_world->spec().subject))
+    result.violation->message += crash_stack_text();
   const int code = (*current_result_handler)(*current_world, result, 0);
   std::fflush(stdout);
   _exit(code);
@@ -299,7 +309,7 @@ std::string outcome_name(ReplayOutcome outcome) {
   return "?";
 }
 
-// The digest also covers the words of the verdict, which another release may choose otherwise.
+// The digest also covers the final states, and for real programs the words of the verdict.
 bool is_after_events(const sim::Divergence& divergence, const sim::Capsule& capsule,
                      const RunResult& result) {
   return std::cmp_equal(capsule.events(), result.event_count) &&
@@ -309,10 +319,16 @@ bool is_after_events(const sim::Divergence& divergence, const sim::Capsule& caps
 // Explains the outcome of a replay in one or two sentences.
 std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergence,
                          const sim::Capsule& capsule, const RunResult& result) {
-  const std::string differs = divergence.same || is_after_events(divergence, capsule, result)
-                                  ? std::string()
-                                  : fmt::format("this run differs from the recorded one from {} on",
-                                                event_range(divergence));
+  std::string differs;
+  if (!divergence.same && !is_after_events(divergence, capsule, result)) {
+    differs =
+        fmt::format("this run differs from the recorded one from {} on", event_range(divergence));
+  } else if (!divergence.same && !capsule.scenario().has_cluster() &&
+             !capsule.scenario().has_command()) {
+    differs =
+        "the nodes end with other states than in the recorded run, so this program has changed, or "
+        "is not deterministic";
+  }
   switch (outcome) {
     case ReplayOutcome::kReproduced:
       return fmt::format(
@@ -345,6 +361,13 @@ std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergenc
       : divergence.first == divergence.last ? "exactly at the first fault"
                                             : "possibly before the first fault",
       first_fault, fingerprint(capsule));
+}
+
+std::string nondeterminism_text(ReplayOutcome outcome, const sim::Capsule& capsule) {
+  return fmt::format(
+      "{}: {}; this program is not deterministic: two runs of this capsule have just given "
+      "different digests",
+      outcome_name(outcome), fingerprint(capsule));
 }
 
 int replay_exit_code(ReplayOutcome outcome) {
@@ -387,7 +410,7 @@ std::string divergence_text(const sim::Divergence& divergence, const sim::Capsul
 
 void print_replay(const SubjectChoice& choice, const RunOptions& options,
                   const sim::Capsule& capsule, const RunResult& result, ReplayOutcome outcome,
-                  const sim::Divergence& divergence, EventTexts& events) {
+                  const sim::Divergence& divergence, bool is_deterministic, EventTexts& events) {
   const std::vector<std::string> changes = sim::changed_inputs(inputs_of(capsule), result.inputs);
   if (!options.json) {
     if (result.scene) fmt::print("{}", sim::wrapped_lines(stacks_text(result.scene->stacks)));
@@ -397,13 +420,14 @@ void print_replay(const SubjectChoice& choice, const RunOptions& options,
                sim::wrapped_lines(fmt::format(
                    "{} events, digest {:016x}; recorded at commit {}, replayed at commit {}\n{}",
                    result.event_count, result.digest, printable(capsule.commit()), commit_id(),
-                   outcome_text(outcome, divergence, capsule, result))));
+                   is_deterministic ? outcome_text(outcome, divergence, capsule, result)
+                                    : nondeterminism_text(outcome, capsule))));
     if (!changes.empty()) {
       fmt::print("{}", changed_inputs_text(changes));
     } else if (capsule.format_version() == 1 && !divergence.same) {
       fmt::print(
           "  the file has the old format_version 1, so its digests never match current ones\n");
-    } else if (!divergence.same) {
+    } else if (!divergence.same && is_deterministic) {
       fmt::print("{}",
                  divergence_text(divergence, capsule, result, events, flags_of(choice, options)));
     }
@@ -486,6 +510,9 @@ int replay_command(const SubjectChoice& choice, const RunOptions& options) {
   RunSpec spec;
   const int prepared = prepare(choice, options, loaded, spec);
   if (prepared != kExitOk) return prepared;
+  // Only a second run tells code that is not deterministic from code that has changed.
+  uint64_t other_digest = 0;
+  if (has_users_code(spec.subject)) other_digest = ChildRunner(kNoWallLimitNs).run(spec).digest;
   EventTexts events(spec);
   return run_in_this_process(spec, [&](const sim::World& world, RunResult& result, uint64_t) {
     if (!options.json) {
@@ -498,12 +525,15 @@ int replay_command(const SubjectChoice& choice, const RunOptions& options) {
     }
     sim::apply_expectations(loaded.scenario, result);
     sim::Divergence divergence;
-    const ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
+    ReplayOutcome outcome = judge_replay(*loaded.capsule, result, divergence);
+    const bool is_deterministic = other_digest == 0 || other_digest == result.digest;
+    if (!is_deterministic && outcome == ReplayOutcome::kGone) outcome = ReplayOutcome::kDiverged;
     if (!options.history.empty() && !write_history(options.history, result)) {
       return kExitEnvironment;
     }
     if (const int code = save_files(options, world, result); code != kExitOk) return code;
-    print_replay(choice, options, *loaded.capsule, result, outcome, divergence, events);
+    print_replay(choice, options, *loaded.capsule, result, outcome, divergence, is_deterministic,
+                 events);
     if (result.is_unsupported()) return kExitUnsupported;
     return replay_exit_code(outcome);
   });

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/cli/runner/child.h"
+#include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/watchdog.h"
 
 namespace tally::tools {
@@ -25,7 +26,7 @@ class LinkedCode final : public Supervisor {
   RunResult run(sim::World& world, int64_t cpu_seconds_max,
                 void (*on_endless_event)()) const noexcept override {
     const Watchdog watchdog(&world.running_event(), cpu_seconds_max, on_endless_event);
-    return world.run();
+    return run_without_unwinding(world);
   }
   RunResult breakdown(sim::Violation violation, const std::string& /*how*/) const override {
     RunResult result;

@@ -262,7 +262,8 @@ std::string closing_text(const sim::SweepRecord& record, const SweepVerdict& ver
   const std::vector<FailureKind> kinds = kinds_of(record);
   sim::Work listed;
   if (!closing.is_verbose) listed.commands = record.work.commands;
-  std::string text = sim::work_text(listed) + failed_rows(record, kinds) + tested_row(record);
+  std::string text = sim::work_text(listed) + failed_rows(record, kinds) + tested_row(record) +
+                     machine_row(record.seen);
   // After an early stop, the gaps would only distract from the violation.
   if (!closing.has_stopped_early) text += outage_row(record) + gaps_row(record, closing);
   text += excused_rows(record);

@@ -218,8 +218,10 @@ class StoryTeller {
             parent.write(short_story_text(spec, result, world.story()));
             // The requests and log lines that follow in the message are in the story.
             const sim::FailureText& message = result.violation->message;
-            parent.write(sim::message_text(result.violates(sim::Oracle::kTest) ? message
-                                                                               : message.headline));
+            const bool needs_all = result.violates(sim::Oracle::kTest) ||
+                                   result.violates(sim::Oracle::kStateMachineSafety) ||
+                                   result.violates(sim::Oracle::kCheck);
+            parent.write(sim::message_text(needs_all ? message : message.headline));
           } else if (result.violation) {
             parent.write(explain_text(spec, result, world.story(), kStoryLinesMax));
           } else {

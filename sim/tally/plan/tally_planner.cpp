@@ -185,7 +185,30 @@ bool asks_for_servers(const Params& asked) {
 
 class TallyPlanner final : public Planner {
  public:
-  explicit TallyPlanner(bool has_server_level) : has_server_level_(has_server_level) {}
+  TallyPlanner(bool has_server_level, bool has_own_machine)
+      : has_server_level_(has_server_level), has_own_machine_(has_own_machine) {}
+
+  // Another state machine gets the faults of a scenario, and its own random operations.
+  std::optional<std::string> adapt(const Subject& /*subject*/, Scenario& built_in) const override {
+    if (!has_own_machine_) return std::nullopt;
+    const Params& params = built_in.params();
+    if (!built_in.move().empty() || is_raft_level(params)) return "it runs no state machine";
+    if (params.groups() > 1 || params.server().past() > 0 ||
+        params.workload().lifetime_percent() > 0 ||
+        std::ranges::any_of(built_in.expect(), &Expect::has_violation)) {
+      return "it needs the counters";
+    }
+    built_in.clear_expect();
+    built_in.clear_catches();
+    built_in.clear_operation();
+    return std::nullopt;
+  }
+
+  // At the first level, which the counter's scenarios assume, nothing expires in an idle group.
+  void adjust(Params& params) const override {
+    if (has_own_machine_)
+      params.mutable_raft()->set_feature_level(static_cast<int64_t>(kNewestFeatureLevel));
+  }
 
   // Without a scenario, one seed in four of the node level varies a file of scenarios/.
   std::optional<Scenario> choose(const Subject& /*subject*/, const Scenario& scenario,
@@ -291,12 +314,14 @@ class TallyPlanner final : public Planner {
   }
 
   const bool has_server_level_;
+  const bool has_own_machine_;
 };
 
 }  // namespace
 
 void plan_for_tally(Subject& subject, bool has_server_level) {
-  subject.planner = std::make_shared<TallyPlanner>(has_server_level);
+  subject.planner =
+      std::make_shared<TallyPlanner>(has_server_level, !subject.requests.has_counters);
   declare_world(subject);
   declare(subject, {"spares", "groups", "service_ms", "faults.rare_paths", "raft", "network",
                     "workload", "server", "disk.segment_bytes", "disk.batch_bytes",

@@ -164,6 +164,7 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     if (trace_) trace_->on_node_step(0, host.node());
     if (host.node().raft().is_leader()) led_groups_.insert(0);
     TallyCluster::check_step(host);
+    check_comparison(0, host.node());
     inspector_->on_node_step(host);
     administrator_->on_node_step(0, host.node());
   }
@@ -172,9 +173,27 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
     if (trace_) trace_->on_node_step(group, node);
     if (node.raft().is_leader()) led_groups_.insert(group);
     other_groups_.after_step(group, node, host.start_count());
+    check_comparison(group, node);
     oracles_.on_other_members(host, group, node.raft().members());
     administrator_->on_node_step(group, node);
     inspector_->on_state(group, node);
+  }
+
+  // Other oracles have compared the states already, so any alarm is false.
+  void check_comparison(size_t group, const Node& node) {
+    const Comparison& comparison = node.comparison();
+    if (comparison.judged_index() != LogIndex(0))
+      compared_.emplace(group, comparison.judged_index());
+    if (comparison.differences().empty() && !node.raft().is_outvoted()) return;
+    const auto first = comparison.differences().begin();
+    oracles_.violate(Oracle::kStateMachineSafety, "nodes report that their states differ",
+                     first == comparison.differences().end()
+                         ? mentioning("{} believes that it is outvoted", node.raft().id())
+                         : mentioning("{} believes that {} has another state after entry {}",
+                                      node.raft().id(), first->first, first->second));
+  }
+  std::map<std::string, uint64_t> reached() const override {
+    return {{"states_compared", compared_.size()}};
   }
 
   void on_turn(ServerHost& host) override { beliefs_.after_turn(host); }
@@ -209,6 +228,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   GroupRules other_groups_{oracles_};
   ServerBeliefs beliefs_{env_, oracles_};
   std::set<size_t> led_groups_;  // those that have had a leader
+  std::set<std::pair<size_t, LogIndex>>
+      compared_;  // groups, and entries that a majority has shared
   PortOracle ports_{env_.params, hosts_, oracles_};
   std::optional<MessageTrace> trace_;
   std::optional<ServerClients> clients_;

@@ -32,7 +32,7 @@ bool may_lose_members(const Params& params, const RaftOracles& oracles) {
 
 ServerHost::ServerHost(const HostEnv& env, uint32_t number, TallyOracles& oracles,
                        ServerHostOwner& owner)
-    : TallyHost(env, number, oracles), owner_(owner), machine_(env.workload.make_machine()) {}
+    : TallyHost(env, number, oracles), owner_(owner) {}
 
 ServerHost::~ServerHost() {
   disk_.detach_client();
@@ -108,6 +108,7 @@ void ServerHost::create_node() {
     has_missed_itself_ |= misses >= 3;
   };
   platform_ = std::make_unique<SimPlatform>(std::move(config));
+  machine_ = env_.workload.machine_for(id(), start_count());
   server_ = std::make_unique<Server>(*platform_, options_, *machine_, [this](ServerOptions& fresh) {
     fresh = options_;
     return std::string();
@@ -289,6 +290,8 @@ void ServerHost::configure(size_t position, NodeConfig& node, WalConfig& wal) {
   node.raft.feature_level = std::max(feature_level(), FeatureLevel::k2);
   node.raft.seed = draw(election_seed(), group);
   if (group == 0) node.raft_observer = this;
+  if (group == 0) node.apply_observer = this;
+  node.comparison_interval = 10 * given.raft.election_timeout_min;
   node.snapshot_piece_bytes = given.snapshot_piece_bytes;
   wal = wal_config_of(env_.params, wal.known_batch);
   if (group != 0) {

@@ -164,7 +164,7 @@ class ServerHost final : public TallyHost, private GroupObserver {
   void replace_main_directory(const SimDisk::Files& from, const SimDisk::Files& others);
 
   ServerHostOwner& owner_;
-  const std::unique_ptr<StateMachine> machine_;
+  std::unique_ptr<StateMachine> machine_;
   ServerOptions options_;                     // what a reload would read now
   std::map<std::string, std::string> files_;  // what the operator has written
   bool has_missed_itself_ = false;
