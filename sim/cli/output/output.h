@@ -25,6 +25,11 @@ inline bool has_levels(const sim::Subject& subject) {
 inline bool is_tallys_own(const sim::Subject& subject) {
   return subject.parameters.contains("raft.inflight_appends");
 }
+// Returns true for a state machine or a system that a user has linked into the simulator.
+inline bool has_users_code(const sim::Subject& subject) {
+  if (!subject.source.empty()) return false;
+  return !is_tallys_own(subject) || (subject.raft_level && !subject.requests.has_counters);
+}
 
 // The exit codes of tallysim. docs/reference/interfaces.md explains them.
 inline constexpr int kExitOk = 0;

@@ -21,6 +21,7 @@ sim::RunResult ChildRunner::run(const sim::RunSpec& spec) {
 void ChildRunner::start(const sim::Subject& subject) {
   if (child_) return;
   child_.emplace([&](Channel& parent) {
+    if (shows_stacks) show_crash_stacks();
     SharedRuns runs(scenario_);
     serve_runs(subject, parent, [&](const RunOrder& order) {
       return order.stage ? runs.run(order.spec, *order.stage) : runs.run_alone(order.spec);

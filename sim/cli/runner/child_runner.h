@@ -32,6 +32,7 @@ class ChildRunner {
   sim::RunResult finish(const sim::RunSpec& spec);
   // A run ends as "unsupported" within a second after this has become true.
   std::function<bool()> is_cancelled = [] { return false; };
+  bool shows_stacks = false;  // see show_crash_stacks()
   // Starts the child process, unless there is one. Call this before you run programs yourself.
   void start(const sim::Subject& subject);
   // Ends the child process, if there is one. Only then does its time count in used_cpu_ns().

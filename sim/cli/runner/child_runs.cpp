@@ -6,6 +6,7 @@
 
 #include "core/check.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/supervisor.h"
 
 namespace tally::tools {
@@ -21,6 +22,7 @@ struct CurrentRun {
   const sim::Scenario* scenario = nullptr;
   sim::World* world = nullptr;  // null outside of the run
 } current_run;
+bool shows_crash_stacks = false;
 
 void blame_failed_checks_on(const sim::Scenario& scenario, const sim::RunSpec& spec,
                             sim::World* world) {
@@ -31,6 +33,7 @@ void send_failed_check(const std::string& message) {
   RunResult result;
   if (current_run.world != nullptr) {
     result = current_run.world->result_of_failed_check(message);
+    if (shows_crash_stacks && result.violation) result.violation->message += crash_stack_text();
     sim::apply_expectations(*current_run.scenario, result);
   } else {
     result = current_run.supervisor->breakdown(
@@ -61,6 +64,8 @@ void begin_runs_for(const Channel& parent, const sim::Subject& subject) {
   current_run = {.parent = &parent, .supervisor = &supervisor_of(subject)};
   set_check_handler(send_failed_check);
 }
+
+void show_crash_stacks() { shows_crash_stacks = true; }
 
 RunResult run_here(const sim::Scenario& scenario, const sim::RunSpec& spec) {
   blame_failed_checks_on(scenario, spec, nullptr);

@@ -17,6 +17,8 @@ uint64_t used_cpu_ns();
 
 // Call this first. From then on, a failed CHECK sends its result to `parent`.
 void begin_runs_for(const Channel& parent, const sim::Subject& subject);
+// Makes that result end with its stack, which takes up to a second.
+void show_crash_stacks();
 // Simulates `spec`, and applies the expectations of `scenario`.
 sim::RunResult run_here(const sim::Scenario& scenario, const sim::RunSpec& spec);
 // The same in two steps, for a world that may be paused in between. Each returns the result if the

@@ -42,12 +42,6 @@ using WallClock = std::chrono::steady_clock;
 sim::World* current_world = nullptr;
 const ResultHandler* current_result_handler = nullptr;
 
-// Returns true for a state machine or a system that a user has linked into the simulator.
-bool has_users_code(const sim::Subject& subject) {
-  if (!subject.source.empty()) return false;
-  return !is_tallys_own(subject) || (subject.raft_level && !subject.requests.has_counters);
-}
-
 void report_failed_check(const std::string& message) {
   if (current_world == nullptr) {
     fmt::print(stderr, "{}\n", message);

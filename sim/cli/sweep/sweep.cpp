@@ -20,6 +20,7 @@
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/output/wording.h"
+#include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/own_files.h"
 #include "sim/cli/runner/shared_runs.h"
 #include "sim/cli/runner/supervisor.h"
@@ -238,8 +239,16 @@ class Sweep {
              labelled_command("  replay", run.replay) + offer;
     }
     if (!novelties_.is_new(run)) return {};
+    sim::FailureText message = run.message;
+    if (violation && violation->oracle == sim::Oracle::kCheck && has_users_code(spec.subject)) {
+      // A stack takes longer than a seed, so only the first crash of each kind gets one.
+      ChildRunner runner(kNoWallLimitNs);
+      runner.shows_stacks = true;
+      const RunResult again = runner.run(spec);
+      if (again.violation && fingerprint(again) == run.kind) message = again.violation->message;
+    }
     const bool has_story = violation && violation->oracle != sim::Oracle::kExpectation;
-    return "\n" + failure_text(run.verdict, run.kind, run.seed, run.message) + offer +
+    return "\n" + failure_text(run.verdict, run.kind, run.seed, message) + offer +
            labelled_command("  details", has_story ? fmt::format("{} explain {}{}", program_name(),
                                                                  run.seed, flags_)
                                                    : run.replay);
