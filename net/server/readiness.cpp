@@ -28,7 +28,8 @@ std::string free_now_text(uint64_t free_bytes) {
 
 void Readiness::on_commit_index(NodeId peer, LogIndex index, Time now) {
   Commits& commits = commits_.try_emplace(peer, Commits{index, index, now}).first->second;
-  if (now - commits.next_reported_at >= kLagMax) commits = {commits.next, index, now};
+  index = commits.highest = std::max(commits.highest, index);
+  if (now - commits.next_reported_at >= kLagMax) commits = {commits.next, index, now, index};
 }
 
 void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {

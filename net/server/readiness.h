@@ -31,6 +31,7 @@ class Readiness {
     LogIndex due;
     LogIndex next;
     Time next_reported_at;
+    LogIndex highest = {};  // a late message can bring a lower index than an earlier one
   };
   std::string problem(const net::Status& status) const;
 

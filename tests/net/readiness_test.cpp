@@ -58,6 +58,14 @@ TEST_F(ReadinessTest, AFollowerIsBehindOnlyIfItLacksWhatWasCommittedASecondAgo) 
   EXPECT_EQ(not_ready(), "");
 }
 
+TEST_F(ReadinessTest, ALateMessageHidesNoCommit) {
+  readiness_.on_commit_index(NodeId(2), LogIndex(5), Time(seconds(1)));
+  readiness_.on_commit_index(NodeId(2), LogIndex(500), Time(seconds(1)));
+  for (int second = 2; second <= 4; ++second)
+    readiness_.on_commit_index(NodeId(2), LogIndex(10), Time(seconds(second)));
+  EXPECT_THAT(not_ready(), HasSubstr("it has applied 10 of 500 log entries"));
+}
+
 TEST_F(ReadinessTest, ADiskHangsOnlyIfItFinishesNoWriteForSeconds) {
   readiness_.on_writes(1, 1, Time(seconds(1)));
   EXPECT_EQ(not_ready(Time(seconds(9))), "");
