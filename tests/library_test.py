@@ -226,8 +226,7 @@ class LibraryTest(unittest.TestCase):
             return subprocess.run([*tallyctl, "--json", "status"], capture_output=True, text=True,
                                   check=False)
 
-        start(1, "")
-        start(2, "")
+        majority = [start(1, ""), start(2, "")]
         third = start(3, "owner", "--priority", "9", "--metrics-listen", f"127.0.0.1:{metrics_port}")
         taken = json.loads(run(*tallyctl, "--json", "execute", "take door ann 600000"))
         wait_for(lambda: "outvotes node 3" in status().stderr, "the difference")
@@ -240,6 +239,18 @@ class LibraryTest(unittest.TestCase):
         with urllib.request.urlopen(f"http://127.0.0.1:{metrics_port}/metrics", timeout=20) as page:
             self.assertRegex(page.read().decode(), r'tally_peer_differs_at\{.*peer="1"\} [1-9]')
         self.assertRegex(log.read_text("utf-8"), r"warning .* node 2 differ after entry \d+")
+
+        # After a restart, it needs no peer to know that it is outvoted.
+        node_file = self.data / "differs3" / "NODE"
+        wait_for(lambda: "outvoted: true" in node_file.read_text("utf-8"), "the stored verdict")
+        for process in majority:
+            process.send_signal(signal.SIGSTOP)
+        third.kill()
+        third.wait()
+        third = start(3, "owner")
+        wait_for(lambda: log.read_text("utf-8").count("neither leads nor") == 2, "the old verdict")
+        for process in majority:
+            process.send_signal(signal.SIGCONT)
 
         # The node has no snapshot, so it applies the log again, and now without that mistake.
         third.kill()

@@ -11,8 +11,8 @@ constexpr size_t kKeptHashCount = 4;
 constexpr int kPausesPerInterval = 10;
 
 const StateHash* hash_at(const HashReport& report, LogIndex index) {
-  const auto found = std::ranges::find(report.hashes, index, &StateHash::index);
-  return found == report.hashes.end() ? nullptr : &*found;
+  const auto found = std::ranges::find(report, index, &StateHash::index);
+  return found == report.end() ? nullptr : &*found;
 }
 
 }  // namespace
@@ -29,27 +29,17 @@ void Comparison::on_applied(LogTime before) {
 
 void Comparison::after_step(Time applied_at) {
   if (applied_at <= node_.now - node_.config.comparison_interval / kPausesPerInterval) take_hash();
-  if (members_index_ != node_.raft->members_index()) judge();
+  const Raft& raft = *node_.raft;
+  if (members_index_ != raft.members_index()) judge();
+  // The only voter is the majority, even before it has applied anything.
+  if (raft.is_outvoted() && raft.members().has_quorum({raft.id()})) node_.raft->set_outvoted(false);
 }
 
 void Comparison::on_report(NodeId peer, HashReport report) {
-  report.hashes.resize(std::min(report.hashes.size(), kKeptHashCount));
+  report.resize(std::min(report.size(), kKeptHashCount));
   peers_[peer].report = std::move(report);
   if (is_reported(node_.state.applied_index())) take_hash();
   judge();
-}
-
-HashReport Comparison::report() const {
-  HashReport report{.hashes = hashes_};
-  for (const auto& [id, verdict] : verdicts_) {
-    if (verdict.is_outvoted) report.outvoted.push_back(id);
-  }
-  return report;
-}
-
-LogIndex Comparison::judged_index() const {
-  const auto own = verdicts_.find(node_.raft->id());
-  return own == verdicts_.end() ? LogIndex(0) : own->second.index;
 }
 
 bool Comparison::is_reported(LogIndex index) const {
@@ -82,31 +72,19 @@ void Comparison::compare(const StateHash& own) {
   }
   const auto majority = std::ranges::find_if(
       sides, [&](const auto& side) { return node_.raft->members().has_quorum(side.second); });
-  if (majority == sides.end()) return;
-  for (const auto& [hash, ids] : sides) {
-    for (const NodeId id : ids) {
-      if (own.index >= verdicts_[id].index) verdicts_[id] = {own.index, hash != majority->first};
-    }
-  }
+  if (majority == sides.end() || own.index < judged_index_) return;
+  judged_index_ = own.index;
+  node_.raft->set_outvoted(majority->first != own.hash);
 }
 
 void Comparison::judge() {
-  Raft& raft = *node_.raft;
+  const Raft& raft = *node_.raft;
   members_index_ = raft.members_index();
-  const auto is_gone = [&](const auto& each) {
-    return each.first != raft.id() && raft.members().find(each.first) == nullptr;
-  };
+  const auto is_gone = [&](const auto& each) { return raft.members().find(each.first) == nullptr; };
   std::erase_if(peers_, is_gone);
   std::erase_if(differences_, is_gone);
-  std::erase_if(verdicts_, is_gone);
   if (raft.members().list().empty()) return;
   for (const StateHash& own : hashes_) compare(own);
-  const auto accuses = [&](const auto& each) {
-    return std::ranges::count(each.second.report.outvoted, raft.id()) > 0;
-  };
-  const auto own = verdicts_.find(raft.id());
-  raft.set_outvoted(own != verdicts_.end() ? own->second.is_outvoted
-                                           : std::ranges::any_of(peers_, accuses));
 }
 
 }  // namespace tally

@@ -10,7 +10,7 @@
 //
 // A node is outvoted if a majority of the voters share a hash that is not its own. It then neither
 // leads nor answers from its state, until it agrees with a majority again. Nothing is deleted,
-// because the majority may be wrong.
+// because the majority may be wrong. The caller stores this verdict, for Node::resume_outvoted().
 #pragma once
 
 #include <cstdint>
@@ -26,12 +26,8 @@ struct StateHash {
   uint64_t hash = 0;
 };
 
-// What a node tells the other members.
-struct HashReport {
-  std::vector<StateHash> hashes = {};  // the newest last
-  // A node that has restarted believes this, until it can judge for itself.
-  std::vector<NodeId> outvoted = {};
-};
+// What a node tells the other members: its newest hashes, the newest last.
+using HashReport = std::vector<StateHash>;
 
 class Comparison {
  public:
@@ -44,20 +40,16 @@ class Comparison {
   void after_step(Time applied_at);
   void on_report(NodeId peer, HashReport report);
 
-  HashReport report() const;
+  const HashReport& report() const { return hashes_; }
   // The members whose state is not that of this node, and the first entry that has shown it.
   const std::map<NodeId, LogIndex>& differences() const { return differences_; }
   // The newest entry after which a majority is known to have had one state, or 0.
-  LogIndex judged_index() const;
+  LogIndex judged_index() const { return judged_index_; }
 
  private:
   struct Peer {
     HashReport report;
     LogIndex compared_index;
-  };
-  struct Verdict {
-    LogIndex index;
-    bool is_outvoted = false;
   };
 
   bool is_reported(LogIndex index) const;
@@ -66,11 +58,11 @@ class Comparison {
   void judge();
 
   NodeParts& node_;
-  std::vector<StateHash> hashes_;
+  HashReport hashes_;
   std::map<NodeId, Peer> peers_;
   std::map<NodeId, LogIndex> differences_;
-  std::map<NodeId, Verdict> verdicts_;  // the newest about each member, also about this node
-  LogIndex members_index_;              // of the last judgement
+  LogIndex judged_index_;
+  LogIndex members_index_;  // of the last judgement
 };
 
 }  // namespace tally

@@ -119,6 +119,9 @@ class Node final : public StorageClient {
   void report_hashes(NodeId node, HashReport report) {
     comparison_.on_report(node, std::move(report));
   }
+  // Says that this node was outvoted when it stopped. It stays so until it agrees with a majority.
+  // REQUIRES: start() has succeeded, and there was no step since.
+  void resume_outvoted() { parts_.raft->set_outvoted(true); }
 
   // Asks this leader to change the members of the group from `from` to `to`.
   //

@@ -693,10 +693,12 @@ Handover hand_over(const ClusterFlags& flags, const Cluster& cluster, uint64_t t
                                  "'tallyctl status' shows the state of the nodes",
                                  leader->id())};
   }
-  return {.leader = leader->id(),
-          .error = fmt::format("node {} is still the leader, because no other node took over in "
-                               "time. 'tallyctl status' shows which nodes are down, behind or full",
-                               leader->id())};
+  return {
+      .leader = leader->id(),
+      .error = fmt::format("node {} is still the leader, because no other node took over in "
+                           "time. 'tallyctl status' shows which nodes are down, behind, full or "
+                           "outvoted",
+                           leader->id())};
 }
 
 int transfer_command(const ClusterFlags& flags, const Cluster& cluster, uint64_t to) {

@@ -198,6 +198,12 @@ void NodeFile::store_restored_from(uint64_t checksum) {
   save(content_);
 }
 
+void NodeFile::store_outvoted(bool is_outvoted) {
+  if (content_.outvoted() == is_outvoted) return;
+  content_.set_outvoted(is_outvoted);
+  save(content_);
+}
+
 std::vector<NodeId> NodeFile::known_peers() const {
   std::vector<NodeId> ids;
   for (const auto& peer : content_.peers()) ids.emplace_back(peer.id());

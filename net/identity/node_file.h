@@ -106,6 +106,8 @@ class NodeFile {
   // The checksum of the backup from which this node's group was founded, or 0.
   uint64_t restored_from() const { return content_.restored_from(); }
   void store_restored_from(uint64_t checksum);
+  // Stores whether a majority has another state than this node, if that has changed.
+  void store_outvoted(bool is_outvoted);
   // Returns true for a founder that has taken part in no election, and so has promised nothing.
   bool is_new() const { return !was_added() && batch() == 0; }
   // Returns true for a founder that does not know yet that all first members were new together.

@@ -7,19 +7,17 @@
 namespace tally {
 
 inline void put_hashes(const HashReport& report, net::LogProgress& progress) {
-  for (const StateHash& each : report.hashes) {
+  for (const StateHash& each : report) {
     net::LogProgress::StateHash& sent = *progress.add_hashes();
     sent.set_index(each.index.value());
     sent.set_hash(each.hash);
   }
-  for (const NodeId id : report.outvoted) progress.add_outvoted(id.value());
 }
 
 inline HashReport hashes_in(const net::LogProgress& progress) {
   HashReport report;
   for (const net::LogProgress::StateHash& each : progress.hashes())
-    report.hashes.push_back({LogIndex(each.index()), each.hash()});
-  for (const uint64_t id : progress.outvoted()) report.outvoted.emplace_back(id);
+    report.push_back({LogIndex(each.index()), each.hash()});
   return report;
 }
 

@@ -224,8 +224,7 @@ std::string HostedGroup::start_node() {
   if (!node_->message().empty()) log_.line("warning", node_->message());
   started_ = true;
   directory_.on_node_started();
-  for (auto& [peer, report] : std::exchange(early_hashes_, {}))
-    node_->report_hashes(peer, std::move(report));
+  if (node_file_.content().outvoted()) node_->resume_outvoted();
   backup_source_.emplace(*node_,
                          [this](Endpoint client) { return process_.port.is_connected(client); });
   transport_->receipts().on_start(node_->raft(), wal_->durable_batch());
@@ -349,6 +348,7 @@ std::string HostedGroup::after_step() {
   const Time at = now();
   metrics_.on_step(at, *node_, !held_requests_.empty());
   log_.on_step(at, *node_, *wal_, directory_);
+  node_file_.store_outvoted(node_->raft().is_outvoted());
   log_.on_missing_founders(transport_->missing_founders());
   readiness_.on_writes(node_->last_output().persist_number, node_->durable_persist_number(), at);
   readiness_.watch_commits(node_->raft(), at);
@@ -417,11 +417,7 @@ void HostedGroup::on_peer_reached(NodeId peer) {
 
 void HostedGroup::on_progress(NodeId peer, const net::LogProgress& progress) {
   progress_.on_progress(peer, progress);
-  if (started_) {
-    node_->report_hashes(peer, hashes_in(progress));
-  } else {
-    early_hashes_[peer] = hashes_in(progress);
-  }
+  if (started_) node_->report_hashes(peer, hashes_in(progress));
   readiness_.on_commit_index(peer, LogIndex(progress.commit_index()), now());
   readiness_.on_last_index(peer, LogIndex(progress.last_index()));
   const bool has_news = ports_.on_progress(now(), peer, progress);

@@ -215,8 +215,7 @@ class HostedGroup final : private Clock,
   // What the node has sent while the file NODE does not say durably that there is a log. Nobody may
   // rely on the log until then, because a lost log would look like one that was never written.
   std::vector<Envelope> withheld_;
-  std::map<NodeId, HashReport> early_hashes_;  // what peers have reported before the node started
-  HeldSessions sessions_;                      // sessions that clients have opened at this node
+  HeldSessions sessions_;  // sessions that clients have opened at this node
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<Wal> wal_;
   std::unique_ptr<Node> node_;

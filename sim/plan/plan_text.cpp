@@ -163,7 +163,8 @@ std::string details_text(const ClientOperation& operation) {
     case ClientOperation::REUSED: return text + ", reusing an earlier request's sequence number";
     case ClientOperation::GUESSED: return text + ", after an attacker has tried to use its session";
     case ClientOperation::RESUMED: return text + ", then restarts and resumes its session";
-    case ClientOperation::PIPELINED: return text + ", and reads the counter in the same command";
+    case ClientOperation::PIPELINED:
+      return operation.has_request() ? text : text + ", and reads the counter in the same command";
     default: return text;
   }
 }

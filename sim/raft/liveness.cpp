@@ -492,6 +492,12 @@ void LivenessPhase::on_deadline() {
     return;
   }
   if (has_stayed) return next_goal();
+  // A leader must give way while its disk is full. A scenario can keep a disk small for good, and
+  // the rule is then checked once all disks have room.
+  if (!is_ordinary_ && env_.hosts[leader_.value() - 1]->disk().room_bytes() < UINT32_MAX) {
+    make_ordinary();
+    return set_goal(is_ordinary_ ? Goal::kConverge : Goal::kNone);
+  }
   if (std::exchange(allows_leader_change_, false)) {
     env_.oracles.excuse(excuse::kLateTransfer, "a message from before has replaced the leader");
     return set_goal(Goal::kConverge);

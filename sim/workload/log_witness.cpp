@@ -397,7 +397,7 @@ std::string LogWitness::command_text(std::string_view command) const {
 }
 
 std::string LogWitness::query_text(std::string_view query) const {
-  return "get " + readable_text(requests_.query_text, query);
+  return "query " + readable_text(requests_.query_text, query);
 }
 
 std::string LogWitness::reply_text(std::string_view reply) const {

@@ -86,7 +86,7 @@ class Replicas {
   bool agrees(const Copy& copy) const;
 
   // ---- replicas_report.cpp
-  bool agrees_anew(Version version, LogIndex last) const;
+  bool agrees_anew(Version version, LogIndex last, LogIndex restored = {}) const;
   bool loads_at_once(LogIndex index) const;
   FailureText entry_text(LogIndex index) const;
   FailureText results_text(const Copy& copy) const;

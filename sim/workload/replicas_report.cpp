@@ -18,22 +18,30 @@ std::string_view version_words(Version version) {
   return version == Version::kPrevious ? "the previous version" : "the current version";
 }
 
-std::string origin_text(const Replicas::Copy& copy) {
+std::string origin_text(const Replicas::Copy& copy, bool names_version) {
   const LogIndex loaded = copy.applied.state.loaded_index();
-  return fmt::format("{}, which {}has loaded {}", copy.name,
-                     copy.version == Version::kPrevious ? "runs the previous version and " : "",
-                     loaded == LogIndex(0) ? "no snapshot"
-                                           : fmt::format("a snapshot of entry {}", loaded.value()));
+  return fmt::format(
+      "{}, which {}has loaded {}", copy.name,
+      names_version && copy.version == Version::kPrevious ? "runs the previous version and " : "",
+      loaded == LogIndex(0) ? "no snapshot"
+                            : fmt::format("a snapshot of entry {}", loaded.value()));
 }
 
 }  // namespace
 
-// Returns true if a new copy that loads no snapshot agrees with the reference up to `last`.
-bool Replicas::agrees_anew(Version version, LogIndex last) const {
+// Returns true if a new copy agrees with the reference up to `last`. It loads its own snapshot
+// after the entry `restored`, unless that is 0.
+bool Replicas::agrees_anew(Version version, LogIndex last, LogIndex restored) const {
   ReplicatedState state = new_state(version);
   while (state.applied_index() < last) {
     const Entry& entry = entry_at(state.applied_index() + 1);
     if (!agrees({"", version, {entry, state.apply(entry), state}})) return false;
+    if (entry.index != restored) continue;
+    SnapshotLoader loader(state.machine());
+    uint64_t bytes = 0;
+    if (SnapshotEncoder encoder(state, /*piece_bytes=*/1); !load(encoder, loader, bytes).empty())
+      return false;
+    state = loader.take_state();
   }
   return true;
 }
@@ -99,7 +107,7 @@ FailureText Replicas::results_text(const Copy& copy) const {
     return text;
   }
   return text +
-         contrast("get " + readable_text(requests.query_text, record.query),
+         contrast("query " + readable_text(requests.query_text, record.query),
                   quoted(answer.status == Operation::Status::kOk, answer.reply),
                   quoted(record.answer.status == Operation::Status::kOk, record.answer.reply));
 }
@@ -113,7 +121,7 @@ void Replicas::check_invariant(const Copy& copy, Oracles& oracles) const {
   text += entry_text(index);
   if (&copy.applied.state != &reference_) {
     text += FailureText::sentence(
-        fmt::format("This is only so on {}. Likely cause: {}", origin_text(copy),
+        fmt::format("This is only so on {}. Likely cause: {}", origin_text(copy, true),
                     copy.applied.state.loaded_index() == LogIndex(0)
                         ? "the invariant uses data that hash() or save() does not cover"
                         : "the invariant uses a field that save() or load() leaves out"));
@@ -129,40 +137,43 @@ void Replicas::check_invariant(const Copy& copy, Oracles& oracles) const {
 void Replicas::report_difference(const Copy& copy, Oracles& oracles) const {
   const LogIndex index = copy.applied.entry.index;
   const Record& record = record_at(index);
-  FailureText text =
-      fmt::format("after entry {}, {}, first differs from a reference that applies the whole log",
-                  index.value(), origin_text(copy));
-  text += entry_text(index) + results_text(copy);
-  if (record.items && !copy.applied.is_in_snapshot) {
-    text += FailureText::sentence(snapshot_difference_text(
-        {copy.name, items_of(copy.applied.state.machine())}, {"the reference", *record.items}));
-  }
+  const LogIndex loaded = copy.applied.state.loaded_index();
   std::string_view clause = kStatesDiffer;
-  std::string cause;
+  std::string_view cause;
   if (!agrees_anew(Version::kCurrent, index)) {
     cause =
         "A further copy without any snapshot differs too, so the class is not deterministic. "
-        "Likely "
-        "causes: it uses a clock instead of the log time, a random number, an address, or a static "
-        "or uninitialised variable";
+        "Likely causes: it uses a clock instead of the log time, a random number, an address, or a "
+        "static or uninitialised variable";
   } else if (copy.version == Version::kPrevious && !agrees_anew(Version::kPrevious, index)) {
     clause = kVersionsDiffer;
     cause =
         "The previous version also differs without any snapshot. Likely causes: this command has "
         "changed its meaning or its reply, or save() or hash() has changed for old data";
-  } else if (copy.applied.state.loaded_index() != LogIndex(0)) {
-    cause = fmt::format(
-        "A copy without any snapshot agrees. Likely causes: save() or load(){} leaves out a field "
-        "that is used here, or the result follows the order of a hash table",
-        setting_.previous == nullptr ? "" : " of one version");
-  } else {
+  } else if (loaded == LogIndex(0)) {
     cause =
         "A further copy agrees. Likely causes: read() or a snapshot changes the state, or the "
-        "class "
-        "seldom uses a clock, a random number or a static variable";
+        "class seldom uses a clock, a random number or a static variable";
+  } else if (setting_.previous != nullptr && agrees_anew(Version::kCurrent, index, loaded)) {
+    clause = kVersionsDiffer;
+    cause =
+        "The current version agrees if it loads only its own snapshot. Likely cause: a field is "
+        "lost in save() or load() of the previous version, or on the way between the versions";
+  } else {
+    cause =
+        "A copy without any snapshot agrees. Likely causes: save() or load() leaves out a field "
+        "that is used here, or the result follows the order of a hash table";
   }
-  oracles.violate(Oracle::kStateMachineSafety, clause, text + FailureText::sentence(cause), {}, {},
-                  index);
+  FailureText text =
+      fmt::format("after entry {}, {}, first differs from a reference that applies the whole log",
+                  index.value(), origin_text(copy, clause == kVersionsDiffer));
+  text += entry_text(index) + results_text(copy);
+  if (record.items && !copy.applied.is_in_snapshot) {
+    text += FailureText::sentence(snapshot_difference_text(
+        {copy.name, items_of(copy.applied.state.machine())}, {"the reference", *record.items}));
+  }
+  oracles.violate(Oracle::kStateMachineSafety, clause,
+                  text + FailureText::sentence(std::string(cause)), {}, {}, index);
 }
 
 void Replicas::report_snapshot(const std::string& error, Version loading, SnapshotLoader& loader,

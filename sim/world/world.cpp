@@ -29,7 +29,7 @@ FailureText machine_call_text(const Workload& workload) {
   const MachineCall call = std::exchange(machine_call, {});
   std::string text;
   if (!call.query.empty()) {
-    text = fmt::format("This was in the query '{}'", workload.query_text(call.query));
+    text = fmt::format("This was in '{}'", workload.query_text(call.query));
   } else if (!call.command.empty()) {
     text = fmt::format("This was in the command '{}'", workload.command_text(call.command));
     if (call.entry != LogIndex(0)) text += fmt::format(" of entry {}", call.entry.value());

@@ -571,7 +571,7 @@ TEST_F(ComparisonTest, ANodeServesAgainOnceItAgrees) {
   for (uint64_t id = 1; id <= 3; ++id) EXPECT_TRUE(differences(id).empty());
 }
 
-TEST_F(ComparisonTest, ARestartedNodeBelievesItsPeersUntilItIsCompared) {
+TEST_F(ComparisonTest, ARestartedNodeStaysOutvotedUntilItAgrees) {
   config_.kept_log_bytes = 0;
   start_all();
   spoil(3, 100);
@@ -580,9 +580,9 @@ TEST_F(ComparisonTest, ARestartedNodeBelievesItsPeersUntilItIsCompared) {
   leader().request_snapshot();
   run(seconds(1));
   start(3);
-  nodes_[3]->report_hashes(NodeId(1), nodes_[1]->comparison().report());
-  EXPECT_EQ(outvoted(), "3");
+  nodes_[3]->resume_outvoted();
   run(seconds(1));
+  EXPECT_EQ(outvoted(), "3");
   ASSERT_EQ(nodes_[3]->state().loaded_index(), last());
   run_seconds(2);
   EXPECT_EQ(outvoted(), "");

@@ -229,7 +229,7 @@ TEST_F(OwnMachineTest, AClockIsToldFromAMistakeInASnapshot) {
 }
 
 TEST_F(OwnMachineTest, AQueryThatChangesTheStateIsFound) {
-  EXPECT_THAT(sweep(Flaw::kQueryChangesState), HasSubstr("To 'get free', "));
+  EXPECT_THAT(sweep(Flaw::kQueryChangesState), HasSubstr("To 'query free', "));
 }
 
 TEST_F(OwnMachineTest, InvariantsAreCheckedAfterEveryEntry) {

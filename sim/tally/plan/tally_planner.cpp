@@ -193,8 +193,9 @@ class TallyPlanner final : public Planner {
     if (!has_own_machine_) return std::nullopt;
     const Params& params = built_in.params();
     if (!built_in.move().empty() || is_raft_level(params)) return "it runs no state machine";
-    if (params.groups() > 1 || params.server().past() > 0 ||
-        params.workload().lifetime_percent() > 0 ||
+    // Without its operations, a scenario without faults is an ordinary calm run.
+    if ((built_in.fault().empty() && !built_in.operation().empty()) || params.groups() > 1 ||
+        params.server().past() > 0 || params.workload().lifetime_percent() > 0 ||
         std::ranges::any_of(built_in.expect(), &Expect::has_violation)) {
       return "it needs the counters";
     }
