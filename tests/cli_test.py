@@ -500,6 +500,10 @@ class CliTest(unittest.TestCase):
                                    "|^[0-9,]+ answers were checked; [0-9,]+ came after the "
                                    "recovery, when no request may fail$")
 
+    def test_a_sweep_ends_if_its_launcher_ignores_sigchld(self):
+        subprocess.run(["env", "--ignore-signal=CHLD", TALLYSIM, "sweep", "--seeds", "1..3"],
+                       capture_output=True, timeout=120, check=True)
+
     def test_sweep_json(self):
         ran = Ran("sweep", "--seeds", "1..6", "--jobs", "2", "--json", *SMALL)
         self.assertEqual((ran.code, ran.err, len(ran.out.splitlines())), (OK, "", 1))

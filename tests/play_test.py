@@ -24,8 +24,9 @@ class Debugger:
     def __init__(self, *arguments):
         self.process = subprocess.Popen([TALLYSIM, "play", *arguments], stdout=subprocess.PIPE,
                                         text=True)
-        address = (re.search(r"http://127\.0\.0\.1:\d+", line) for line in self.process.stdout)
+        address = (re.search(r"http://127\.0\.0\.1:\d+/\w+", line) for line in self.process.stdout)
         self.url = next(found for found in address if found).group()
+        self.origin = self.url.rpartition("/")[0]
 
     def close(self):
         self.process.terminate()
@@ -37,7 +38,7 @@ class Debugger:
         request, as the page of the debugger sends it, except for the given headers.
         """
         data = None if body is None else json.dumps(body).encode()
-        usual = {} if body is None else {"Origin": self.url, "Content-Type": "application/json"}
+        usual = {} if body is None else {"Origin": self.origin, "Content-Type": "application/json"}
         named = {name.replace("_", "-"): value for name, value in headers.items()}
         request = urllib.request.Request(self.url + path, data, usual | named)
         try:
@@ -68,6 +69,14 @@ class Server(DebuggerTest):
         self.assertEqual(ask("/run", {"seed": 1}, Origin="http://example.com")[0], 403)
         self.assertEqual(ask("/run", {"seed": 1}, Content_Type="text/plain")[0], 403)
         self.assertEqual(ask("/run", {"seed": 1})[0], 200)
+
+    def test_the_port_alone_gives_nothing(self):
+        other = Debugger(self.scenario)
+        self.addCleanup(other.close)
+        for token in "", other.url.removeprefix(other.origin):
+            other.url = self.debugger.origin + token
+            for path in "/", "/run/0", "/run/0.capsule":
+                self.assertEqual(other.ask(path)[0], 403)
 
     def test_says_what_is_wrong(self):
         code, text = self.debugger.ask("/run", {"params": {"nodes": 12}})

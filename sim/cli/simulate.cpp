@@ -3,6 +3,7 @@
 
 #include <CLI/CLI.hpp>
 #include <chrono>
+#include <csignal>
 #include <cstdio>
 #include <functional>
 #include <map>
@@ -499,6 +500,8 @@ class CommandLine {
 }  // namespace
 
 int run_and_flush(int argc, char** argv, const Program& program) {
+  // A launcher can pass on that it ignores this signal, and waitpid() would then find no child.
+  std::signal(SIGCHLD, SIG_DFL);
   return flush_after([&] { return CommandLine(program).run(argc, argv); });
 }
 

@@ -17,13 +17,16 @@ addEventListener("pageshow", (event) => event.persisted && location.reload());
 
 // ---- Asking the server --------------------------------------------------------------------------
 
+// The addresses of all runs begin with this. Its first part is the server's token.
+const RUNS = `/${location.pathname.split("/")[1]}/run`;
+
 // Sends JSON to the server, and returns its answer. If something goes wrong, the answer has the
 // field `error`.
 async function ask(path, body) {
   try {
     const headers = { "Content-Type": "application/json" };
     const answer = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) });
-    return await answer.json();
+    return answer.status === 403 ? { error: await answer.text() } : await answer.json();
   } catch {
     return { error: "The debugger does not answer. Start it again in the terminal." };
   }
@@ -35,7 +38,7 @@ async function addRun(path, scenario) {
   document.body.classList.add("busy");
   const answer = await ask(path, scenario);
   document.body.classList.remove("busy");
-  if (!answer.error) return `/run/${answer.run}`;
+  if (!answer.error) return `${RUNS}/${answer.run}`;
   tell("wrong", answer.error);
   return null;
 }
@@ -45,7 +48,7 @@ async function addRun(path, scenario) {
 // function restores the plan.
 async function repeat(scenario = play.scenario) {
   const fault = plan.filter((one) => one.isOn).map((one) => one.fault);
-  const address = await addRun(`/run/${play.run}`, { ...scenario, fault });
+  const address = await addRun(`${RUNS}/${play.run}`, { ...scenario, fault });
   if (!address) {
     plan = planOfRun();
     byId("faults").replaceChildren(...faultList());
@@ -303,7 +306,7 @@ function paramForm() {
 function saveLinks() {
   const link = (text, ending) => {
     const made = element("a", text);
-    made.href = `/run/${play.run}.${ending}`;
+    made.href = `${RUNS}/${play.run}.${ending}`;
     return made;
   };
   const scenario = link("Scenario", "txtpb");
@@ -363,7 +366,7 @@ function verdictsText(old, now) {
 
 async function compare() {
   if (play.before === null) return;
-  const page = await (await fetch(`/run/${play.before}`)).text();
+  const page = await (await fetch(`${RUNS}/${play.before}`)).text();
   const json = new DOMParser().parseFromString(page, "text/html").getElementById("run");
   if (!json) return;
   const data = readRun(json.textContent);
@@ -381,7 +384,7 @@ async function compare() {
   const at = Math.min(...parted.values());
   earlier = { at, parted, states: statesIn(data) };
   const undo = element("a", "Undo");
-  undo.href = `/run/${play.before}${location.hash}`;
+  undo.href = `${RUNS}/${play.before}${location.hash}`;
   const verdicts = verdictsText(data.verdict, run.verdict);
   if (at === Infinity) {
     tell("", [`${verdicts} The change had no effect on any node or client.`, undo]);

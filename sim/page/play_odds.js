@@ -57,7 +57,7 @@ async function count() {
     }
   }
   for (let point = nextPoint(); point && isCounting; point = nextPoint()) {
-    const answer = await ask(`/run/${play.run}/odds`, { at_us: point.at, first: point.runs });
+    const answer = await ask(`${RUNS}/${play.run}/odds`, { at_us: point.at, first: point.runs });
     if (answer.error) {
       isCounting = false;
       return tell("wrong", answer.error);

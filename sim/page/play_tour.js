@@ -187,7 +187,7 @@ function tourPlace() {
 }
 
 async function openStory(story) {
-  const address = await addRun("/run", STORIES[story].scenario);
+  const address = await addRun(RUNS, STORIES[story].scenario);
   if (!address) return;
   keepPlace(address, [story, 0]);
   location.href = address;

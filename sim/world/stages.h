@@ -21,6 +21,8 @@ namespace tally::sim {
 
 // So many consecutive random seeds have the same boot.
 inline constexpr uint64_t kSeedsPerBoot = 16;
+// Up to this seed, each run of a test has its own random numbers, as each run in a shell has.
+inline constexpr uint64_t kLastUnsharedTestSeed = 100;
 
 inline bool has_stages(const Params& params) { return params.boot_seed() > 0; }
 inline int64_t stage_ms(const Params& params) {

@@ -269,8 +269,34 @@ class Meanings(unittest.TestCase):
     def test_a_queue_may_be_unordered(self):
         history = events(("enqueue", 1, 1), ("enqueue", 2, 2), ("drain", None, [2, 1]))
         self.expect(history, 1, "--model unordered-queue")
-        self.expect(history, 0, "elements may get lost", "--model", "unordered-queue")
+        self.expect(history, 0, "a dequeue may miss elements", "--model", "unordered-queue")
         self.expect(history + events(("dequeue", None, 1)), 1, "", "--model", "unordered-queue")
+
+    def test_a_drain_shows_what_an_unordered_queue_has_lost(self):
+        def unanswered(f, process):
+            return [{"process": process, "type": kind, "f": f, "value": None}
+                    for kind in ("invoke", "info")]
+        filled = events(*(("enqueue", n, n) for n in (1, 2, 3)))
+        drained = events(("drain", None, [2]))
+        late = events(("dequeue", None, 1), ("dequeue", None, 3), ("enqueue", 4, 4))
+        for history, code in (
+                (filled + events(("dequeue", None, None)), 0), (filled + drained, 1),
+                (filled + drained + late, 0), (filled + unanswered("drain", 1) + drained, 0),
+                (filled + unanswered("dequeue", 1) + drained, 1),
+                (filled + unanswered("dequeue", 1) + unanswered("dequeue", 2) + drained, 0)):
+            self.expect(history, code, "", "--model", "unordered-queue")
+
+    def test_edn_values_are_compared_by_value_with_their_tags(self):
+        history = as_edn(events(("write", "W", "W"), ("read", None, "R"))) + "#_{:process 1}\n"
+        for written, read, code in (
+                ("#a.Paid{:id 1}", "#a.Paid{:id 1}", 0), ("#a.Paid{:id 1}", "#a.Sent{:id 1}", 1),
+                ("#:a{:id 1}", "{:a/id 1}", 0), ("#:a{:id 1}", "#:b{:id 1}", 1),
+                ("0", "-0", 0), ("1.5", "15e-1", 0), ("1", "1.0", 1), ("-1.5", "1.5", 1),
+                ('#inst "2020-01-01T01:00:00+01:00"', '#inst "2020-01-01T00:00:00.000Z"', 0),
+                ('#inst "2020-01-01T00:00:00Z"', '"2020-01-01T00:00:00Z"', 1)):
+            with self.subTest(read):
+                self.expect(history.replace('"W"', written).replace('"R"', read), code, "",
+                            "--model", "register")
 
     def test_null_is_an_absent_field(self):
         absent = dict.fromkeys(("delta", "lower", "upper", "value", "reason"))

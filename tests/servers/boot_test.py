@@ -223,12 +223,12 @@ class SoloTest(ClusterTest):
     def test_a_copy_of_a_test_runs_as_its_original(self):
         for before in "", "time.sleep(0.01)", "os.system('true')":
             with self.subTest(before):
-                summary = self.check_sharing(self.suite(before), range(13, 21), codes=(0,))
+                summary = self.check_sharing(self.suite(before), range(173, 181), codes=(0,))
                 self.assertNotIn("boots anew", str(summary["remarks"]))
 
     def test_seeds_share_only_what_comes_before_the_first_thread(self):
         cluster = self.suite()
-        first, second, own, other = (self.drawn(cluster, seed) for seed in (16, 31, 25, 32))
+        first, second, own, other = (self.drawn(cluster, seed) for seed in (176, 191, 185, 192))
         self.assertEqual([a == b for a, b in zip(first, second)][:3], [True, False, True])
         self.assertEqual(len({one[0] for one in (first, own, other)}), 3)
         self.assertEqual(len({one[2] for one in (first, own, other)}), 3)
@@ -239,40 +239,45 @@ class SoloTest(ClusterTest):
         cluster = self.suite("sum(range(20_000_000))")
 
         def cpu_ns(*more):
-            return self.results("sweep", "--cluster", cluster, "--seeds", "16..24", "--jobs", 1,
+            return self.results("sweep", "--cluster", cluster, "--seeds", "176..184", "--jobs", 1,
                                 *more)[-1]["cpu_ns"]
         self.assertLess(2 * cpu_ns(), cpu_ns("--set", "boot_seed=0"))
 
+    def test_each_of_the_first_seeds_has_its_own_random_numbers(self):
+        cluster = self.suite()
+        seeds = 2, 3, 16, 17, 98, 99
+        self.assertEqual(len({self.drawn(cluster, seed)[0] for seed in seeds}), len(seeds))
+
     def test_a_sweep_says_that_it_shares(self):
-        for flags, count in ((), 1), (("--set", "boot_seed=0"), 0):
-            said = self.sim("sweep", "--cluster", self.suite(), "--seeds", "1..2", *flags)
-            self.assertEqual(said.count("most seeds share the test's start"), count)
+        for flags, count in ("100..101", 1), ("99..100", 0), ("100..101 --set boot_seed=0", 0):
+            said = self.sim("sweep", "--cluster", self.suite(), "--seeds", *flags.split())
+            self.assertEqual(said.count("most seeds above 100 share the test's start"), count)
 
     def test_polling_in_the_boot_gets_no_more_time(self):
         cluster = self.suite("while int(began) % 86400 and not os.path.exists('never'): pass")
         cluster.write_text(cluster.read_text() + " recovers_within_ms: 100")
-        said = self.sim("run", 16, "--cluster", cluster, codes=(1,))
+        said = self.sim("run", 176, "--cluster", cluster, codes=(1,))
         self.assertRegex(said, r"still runs after \d,\d{3} ms")
 
     def test_a_short_solo_is_not_shared(self):
         cluster = self.write("cluster.txtpb", """test: "suite"
             nodes { count: 1 name: "suite" run: "sleep 0.1" }""")
-        self.assertRegex(self.sim("run", 17, "--cluster", cluster, "--parameters"),
+        self.assertRegex(self.sim("run", 177, "--cluster", cluster, "--parameters"),
                          r"boot_seed\W+0\b")
 
     def test_a_race_behind_a_boot_is_found(self):
         cluster = self.suite("print('imported', flush=True)", "time.sleep(0.02); assert done")
-        story = self.cause_of_failure(cluster, "16..200")
+        story = self.cause_of_failure(cluster, "176..360")
         self.assertRegex(story, r"(?s)\nSTORY .* runs .*\| imported\n.*\nRACE  ")
         self.assertIn("boot_seed", next(self.folder.glob("found/story-*.txtpb")).read_text())
 
     def test_random_numbers_of_a_boot_are_blamed(self):
         cluster = self.suite(after="assert early[0] not in '0123'")
-        self.assertIn("\nRANDOM  ", self.cause_of_failure(cluster, "1..200"))
+        self.assertIn("\nRANDOM  ", self.cause_of_failure(cluster, "161..360"))
 
     def test_a_busy_computer_still_meets_the_solo(self):
         hasty = "for i in range(200): os.getppid()\nassert time.time() - began < 0.002"
-        self.sim("sweep", "--cluster", self.suite(hasty), "--seeds", "16..200", "--jobs", 1,
+        self.sim("sweep", "--cluster", self.suite(hasty), "--seeds", "176..360", "--jobs", 1,
                  "--stop-at-first", codes=(1,))
 
 

@@ -133,7 +133,7 @@ class CommandsTest(ClusterTest):
             try:
                 url = next(line for line in play.stdout if "http://" in line).strip()
                 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-                headers = {"Origin": url.rstrip("/"), "Content-Type": "application/json"}
+                headers = {"Origin": url.rsplit("/", 2)[0], "Content-Type": "application/json"}
                 opener.open(urllib.request.Request(url + "run/0", b'{"seed": 2}', headers)).close()
                 for path, text in (("run/0", "Ready to accept"), ("run/1", "Ready to accept"),
                                    ("run/0", '"test_begin_us":310000'), ("run/1.txtpb", CLUSTER)):

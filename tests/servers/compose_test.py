@@ -314,16 +314,57 @@ class LoadingTest(ProjectTest):
         self.write("a/compose.yaml", "services: " + json.dumps({"web": service}))
         self.images()
         shutil.move(self.folder / "images.tar", self.folder / "a")
+        shell = os.environ | {"A": "secret", "B": "two", "C": "secret"}
         text = self.sim("sweep", "--cluster", "a/compose.yaml", "--env", "B", "--seeds",
-                        ENOUGH_SEEDS, "--stop-at-first", "--out", "a/found", codes=(1,),
-                        env=os.environ | {"A": "secret", "B": "two", "C": "secret"})
+                        ENOUGH_SEEDS, "--stop-at-first", "--out", "a/found", codes=(1,), env=shell)
         self.assertIn("error: one two", text)
         shutil.move(self.folder / "a", self.folder / "b")
         capsule = next(self.folder.glob("b/found/*.capsule"))
         self.assertNotIn("secret", capsule.read_text())
-        for env in {}, self.NO_COMPOSE:
-            self.assertNotIn("changed",
-                             self.sim("replay", capsule, env=os.environ | env, codes=(1,)))
+        self.assertNotIn("changed", self.sim("replay", capsule, env=shell, codes=(1,)))
+        self.assertIn("--env B: this variable is not set", self.sim("replay", capsule, codes=(2,)))
+        self.assertIn("lacks the values of .env, B",
+                      self.sim("replay", capsule, env=shell | {"B": "2"}, codes=(1, 4)))
+
+    def failing_project(self, **keys):
+        services = {"web": {"image": "app", "command": "sleep 999", **keys},
+                    "tests": {"image": "app", "command": "sh -c 'exit 1'"}}
+        self.write("compose.yaml", "services: " + json.dumps(services))
+        self.write("cluster.txtpb", 'compose: "compose.yaml" test: "tests"')
+        self.images()
+
+    @testing.needs("docker-compose")
+    def test_saved_files_have_no_secret(self):
+        for file, flags, keys in (
+                (".env", (), {"environment": ["T=$T"], "command": "sh -c 'sleep 999' $T"}),
+                ("web.env", (), {"env_file": "web.env"}),
+                ("unused", ("--env", "T"), {"environment": ["T"]})):
+            with self.subTest(file):
+                self.failing_project(**keys)
+                self.write(file, "T=hunter2\n")
+                said = self.sim("sweep", "--cluster", "cluster.txtpb", *flags, "--seeds", "1..1",
+                                "--out", "found", "--shrink", "3s", codes=(1,),
+                                env=os.environ | {"T": "hunter2"})
+                (self.folder / file).unlink()
+                saved = [path.read_text() for path in self.folder.glob("found/*.*")]
+                self.assertIn("format_version", "".join(saved))
+                self.assertNotIn("hunter2", said + "".join(saved))
+
+    @testing.needs("docker-compose")
+    def test_a_capsule_without_secrets_needs_no_compose(self):
+        self.failing_project(environment=["A=$A"])
+        self.sim("sweep", "--cluster", "cluster.txtpb", "--env", "A=b", "--seeds", "1..1", "--out",
+                 "found", codes=(1,))
+        self.assertNotIn("changed", self.sim("replay", "found/seed-1.capsule", codes=(1,),
+                                             env=os.environ | self.NO_COMPOSE))
+
+    @testing.needs("docker-compose")
+    def test_the_override_file_is_merged(self):
+        self.failing_project()
+        run = "run", "--cluster", "cluster.txtpb", "--scenario", "no-faults"
+        self.assertIn("exits with the code 1", self.sim(*run, codes=(1,)))
+        self.write("compose.override.yaml", "services: {tests: {command: sh -c 'exit 7'}}")
+        self.assertIn("exits with the code 7", self.sim(*run, codes=(1,)))
 
 
 if __name__ == "__main__":

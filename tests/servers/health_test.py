@@ -52,13 +52,13 @@ class HealthTest(ProjectTest):
         self.said(fault("KILL", 9, more="duration_ms: 300"), codes=(1,))
         self.assertIn("a healed node does not work again", self.text)
 
-    def test_a_check_that_never_passes_matters_only_to_those_who_wait_for_it(self):
+    def test_a_check_that_never_passes_is_no_evidence(self):
         sick = staying(**check("missing", interval="5m"))
         self.project(a=sick, b=staying(depends_on=after(a="started")))
-        self.said(KILL)
+        self.said(KILL, codes=(4,))
         self.assertIn("a never gets healthy, so its health is not checked; the health check",
                       " ".join(self.text.split()))
-        self.assertIn("warning: a never gets healthy", self.sweep("1..4"))
+        self.assertIn("warning: a never gets healthy", self.sweep("1..4", code=4))
         self.project(a=sick, b=staying(depends_on=after(a="healthy")))
         self.assertIn("missing: command not found", self.error())
 

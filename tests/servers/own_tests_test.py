@@ -208,6 +208,19 @@ class Surroundings(OwnTest):
         self.sim(*CALM, "--env", "A", "--env", "B=b", "--", "ls", **how)
         self.sim(*CALM, "--", "ls", codes=(1,), **how)
 
+    def test_only_the_name_of_an_inherited_variable_is_saved(self):
+        self.write("test.sh", 'test "$T" = other && sleep 1; exit 1')
+        said = self.sim("sweep", "--seeds", "1..1", "--out", "found", "--shrink", "3s", "--env", "T",
+                        "--", "sh", "test.sh", codes=(1,), env=os.environ | {"T": "hunter2"})
+        saved = [path.read_text() for path in self.folder.glob("found/*.*")]
+        self.assertNotIn("hunter2", said + "".join(saved))
+        replay = "replay", "found/seed-1.capsule"
+        self.assertIn("every event matches",
+                      self.sim(*replay, codes=(1,), env=os.environ | {"T": "hunter2"}))
+        self.assertIn("lacks the values of T",
+                      self.sim(*replay, codes=(1, 4), env=os.environ | {"T": "other"}))
+        self.assertIn("--env T: this variable is not set", self.sim(*replay, codes=(2,)))
+
     def test_it_has_no_input_and_ends_with_its_first_process(self):
         self.shell("cat; sleep 9999 &")
 

@@ -64,6 +64,19 @@ class Runners(CompiledTest):
                            cwd=self.folder, check=True)
             self.check("./a.test -test.v", *expected)
 
+    def test_a_cached_result_of_go_is_no_receipt(self):
+        self.write("a.sh", r"printf 'ok  \tshop\t(cached)\n'")
+        self.check("sh a.sh", "passes", 4, "Go has taken 1 package from its cache")
+
+    def test_a_known_line_hides_no_failure_that_only_the_totals_have(self):
+        self.write("cluster.txtpb", """nodes { count: 1 name: "suite" run: "sh {here}/a.sh" }
+            test: "suite" known: "test: a.py::b fails" known: "test: pytest" """)
+        for total, code in (1, 4), (2, 1):  # a sweep of only known failures is inconclusive
+            self.write("a.sh", "echo === short test summary info ===; echo FAILED a.py::b - x\n"
+                               f"echo === {total} failed, 1 passed in 0.10s ===; exit 1")
+            said = self.sim("sweep", "--cluster", "cluster.txtpb", "--seeds", "1..2", codes=(code,))
+            self.assertEqual("pytest reports failures without a name" in said, code == 1)
+
     @testing.needs("ctest")
     def test_ctest(self):
         for body, *expected in (

@@ -2,9 +2,11 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <google/protobuf/util/time_util.h>
 #include <simdjson.h>
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 #include <utility>
 
@@ -26,15 +28,33 @@ bool ends_token(char c) {
          c == '{' || c == '"' || c == ';';
 }
 
-// Writes +5 and 5N as 5.
-std::string_view plain_atom(std::string_view token) {
-  if (!token.starts_with('+') && !token.ends_with('N')) return token;
-  std::string_view number = token;
-  if (number.ends_with('N')) number.remove_suffix(1);
-  const size_t sign_bytes = number.starts_with('+') || number.starts_with('-') ? 1 : 0;
-  const bool is_integer = number.size() > sign_bytes &&
-                          number.find_first_not_of("0123456789", sign_bytes) == number.npos;
-  return !is_integer ? token : number.substr(number.starts_with('+') ? 1 : 0);
+// Gives equal numbers one spelling. As in EDN, 1, 1.0 and 1M still differ.
+std::string plain_atom(std::string_view token) {
+  const bool has_sign = token.starts_with('+') || token.starts_with('-');
+  std::string_view digits = token.substr(has_sign ? 1 : 0);
+  if (digits.empty() || digits[0] < '0' || digits[0] > '9') return std::string(token);
+  if (digits.ends_with('N')) digits.remove_suffix(1);
+  if (digits.find_first_not_of("0123456789") == digits.npos)
+    return std::string(token.starts_with('-') && digits != "0" ? "-" : "").append(digits);
+  // allow(floating-point): EDN defines these as doubles, and converting them is exact everywhere
+  double number = 0;
+  const auto [stop, code] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (code != std::errc() || stop != token.data() + token.size()) return std::string(token);
+  const std::string text = fmt::to_string(token.starts_with('-') && number != 0 ? -number : number);
+  return text.find_first_of(".e") == text.npos ? text + ".0" : text;
+}
+
+// The keys of #:shop{:id 1} are those of {:shop/id 1}.
+void add_namespace(std::string_view name, Datum& map) {
+  for (size_t i = 0; i < map.items.size(); i += 2) {
+    std::string& key = map.items[i].text;
+    if (map.items[i].kind != Kind::kKeyword) continue;
+    if (key.starts_with("_/")) {
+      key.erase(0, 2);
+    } else if (key.find('/') == key.npos) {
+      key = fmt::format("{}/{}", name, key);
+    }
+  }
 }
 
 void append_utf8(uint32_t code, std::string& out) {
@@ -90,6 +110,7 @@ std::optional<int64_t> Datum::integer() const {
 }
 
 std::string Datum::canonical() const {
+  if (!tag.empty()) return tag + " " + Datum{kind, text, items}.canonical();
   if (kind == Kind::kNil) return "nil";
   if (kind == Kind::kAtom) return text;
   if (kind == Kind::kKeyword) return ":" + text;
@@ -130,6 +151,16 @@ bool DatumReader::fail(std::string error) {
 }
 
 std::optional<char> DatumReader::peek() {
+  while (skip_space() == '#' && json_ == nullptr && text_.substr(at_, 2) == "#_") {
+    const size_t begin = std::exchange(at_, at_ + 2);
+    if (Datum discarded; read(discarded)) continue;
+    at_ = begin;  // the caller's read() finds the error again
+    break;
+  }
+  return skip_space();
+}
+
+std::optional<char> DatumReader::skip_space() {
   while (at_ < text_.size()) {
     const char c = text_[at_];
     if (is_space(c)) {
@@ -146,8 +177,9 @@ std::optional<char> DatumReader::peek() {
 }
 
 bool DatumReader::read(Datum& datum) {
-  peek();
+  skip_space();
   datum.kind = Kind::kNil;
+  datum.tag.clear();
   datum.text.clear();
   datum.items.clear();
   part_count_ = 0;
@@ -167,7 +199,7 @@ std::string_view DatumReader::read_token() {
 
 // Skips the data that #_ discards, and the metadata after ^.
 bool DatumReader::skip_discarded(size_t depth) {
-  while (peek() == '^' || text_.substr(at_, 2) == "#_") {
+  while (skip_space() == '^' || text_.substr(at_, 2) == "#_") {
     at_ += text_[at_] == '^' ? size_t{1} : size_t{2};
     Datum discarded;
     if (!read_edn(discarded, depth + 1)) return false;
@@ -179,7 +211,7 @@ bool DatumReader::read_edn(Datum& datum, size_t depth) {
   if (depth > kDatumDepthMax) return fail(kTooDeep);
   if (++part_count_ > kDatumPartsMax) return fail(kTooMany);
   if (!skip_discarded(depth)) return false;
-  const std::optional<char> first = peek();
+  const std::optional<char> first = skip_space();
   if (!first) return fail("the text ends where a value must follow; is the file cut off?");
   switch (*first) {
     case '"': return read_string(datum);
@@ -193,7 +225,7 @@ bool DatumReader::read_edn(Datum& datum, size_t depth) {
   if (token.empty()) return fail(fmt::format("unexpected {}", excerpt(text_.substr(at_, 1))));
   if (token == "nil") return true;
   datum.kind = token[0] == ':' ? Kind::kKeyword : Kind::kAtom;
-  datum.text = token[0] == ':' ? token.substr(1) : plain_atom(token);
+  datum.text = token[0] == ':' ? std::string(token.substr(1)) : plain_atom(token);
   return true;
 }
 
@@ -201,7 +233,7 @@ bool DatumReader::read_items(Datum& datum, Kind kind, char closer, size_t depth)
   datum.kind = kind;
   ++at_;
   while (skip_discarded(depth)) {
-    const std::optional<char> next = peek();
+    const std::optional<char> next = skip_space();
     if (!next) return fail(fmt::format("a '{}' is missing; is the file cut off?", closer));
     if (*next == closer) {
       ++at_;
@@ -222,7 +254,19 @@ bool DatumReader::read_tagged(Datum& datum, size_t depth) {
     datum.text = tag;
     return true;
   }
-  return read_edn(datum, depth + 1);
+  if (!read_edn(datum, depth + 1)) return false;
+  if (tag.starts_with("#:") && datum.kind == Kind::kMap) {
+    add_namespace(tag.substr(2), datum);
+    return true;
+  }
+  using google::protobuf::util::TimeUtil;
+  if (google::protobuf::Timestamp time; tag == "#inst" && TimeUtil::FromString(datum.text, &time))
+    datum.text = TimeUtil::ToString(time);
+  if (tag == "#uuid") {
+    for (char& c : datum.text) c = static_cast<char>(std::tolower(static_cast<uint8_t>(c)));
+  }
+  datum.tag = datum.tag.empty() ? std::string(tag) : fmt::format("{} {}", tag, datum.tag);
+  return true;
 }
 
 bool DatumReader::read_string(Datum& datum) {

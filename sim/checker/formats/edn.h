@@ -21,6 +21,7 @@ struct Datum {
   // kAtom: a number, symbol or character. kKeyword: its name. kString: its content.
   std::string text = {};
   std::vector<Datum> items = {};  // for a map: keys and values in turns
+  std::string tag = {};           // such as "#inst"; only canonical() looks at it
 
   // Returns the value of the keyword or string `key` in a map, or null if it is missing or nil.
   const Datum* find(std::string_view key) const;
@@ -35,7 +36,7 @@ struct Datum {
   bool operator==(const Datum& other) const { return canonical() == other.canonical(); }
 };
 
-// Reads one datum after the other from a text. Tags such as #inst are ignored.
+// Reads one datum after the other from a text.
 class DatumReader {
  public:
   enum class Syntax : uint8_t { kEdn, kJson };
@@ -44,7 +45,8 @@ class DatumReader {
   DatumReader& operator=(const DatumReader&) = delete;
   ~DatumReader();
 
-  // Skips white space, commas and comments. Returns the next byte, or nullopt at the end.
+  // Skips white space, commas, comments and what #_ discards. Returns the next byte, or nullopt at
+  // the end.
   std::optional<char> peek();
   void skip_byte() { ++at_; }
   // Reads the next datum. Returns false if that fails, and error() then says why.
@@ -56,6 +58,7 @@ class DatumReader {
   struct Json;
 
   bool fail(std::string error);
+  std::optional<char> skip_space();
   bool read_edn(Datum& datum, size_t depth);
   bool read_items(Datum& datum, Datum::Kind kind, char closer, size_t depth);
   bool read_tagged(Datum& datum, size_t depth);

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -44,6 +45,7 @@ class JepsenConverter {
       history_.source.lines.resize(history_.calls.size() + history_.counters.size(),
                                    {op.invoked.line, op.completed.value_or(op.invoked).line});
     }
+    if (kind == ModelKind::kUnorderedQueue && read_.error.empty()) add_losses();
     history_.time_unit = read_.unit;
     history_.format = read_.format;
     history_.passed_over = std::move(read_.passed_over);
@@ -55,6 +57,14 @@ class JepsenConverter {
 
  private:
   using Outcome = JepsenOp::Outcome;
+
+  // An unordered queue. The maps are by Call::key, and have only calls with an answer.
+  struct Queue {
+    std::map<std::string, std::vector<int64_t>> enqueue_times;
+    std::map<std::string, int64_t> dequeue_counts;
+    uint64_t unseen_count = 0;  // of elements that calls without an answer can have taken
+    const JepsenOp* last_drain = nullptr;
+  };
 
   void add(JepsenOp& op, ModelKind kind) {
     switch (kind) {
@@ -239,6 +249,10 @@ class JepsenConverter {
 
   // Each element gets a queue of its own, so a dequeue that names none says nothing.
   void add_unordered_calls(JepsenOp& op) {
+    Queue& queue = queues_[key_of(op)];
+    if (op.function != "enqueue" && op.status() == Call::Status::kUnknown)
+      queue.unseen_count += op.function == "drain" ? read_.ops.size() : 1;
+    if (op.function == "drain" && op.is_ok()) queue.last_drain = &op;
     if (op.function == "drain" && !op.is_ok()) op.outcome = Outcome::kFail;
     if (op.function == "drain" && op.output.is_collection()) op.output.kind = Datum::Kind::kList;
     const size_t first = history_.calls.size();
@@ -250,6 +264,38 @@ class JepsenConverter {
         continue;
       }
       call.key += (op.key ? " " : "") + (call.result ? *call.result : call.arguments[0]);
+      if (call.status != Call::Status::kOk) continue;
+      if (call.result) {
+        ++queue.dequeue_counts[call.key];
+      } else {
+        queue.enqueue_times[call.key].push_back(*call.return_time);
+      }
+    }
+  }
+
+  // The last drain has found the queues of all elements empty. This matters only for those that
+  // nobody has got, and proves a loss only if the unanswered dequeues cannot have taken them all.
+  void add_losses() {
+    for (auto& [name, queue] : queues_) {
+      if (queue.last_drain == nullptr) continue;
+      const JepsenOp& drain = *queue.last_drain;
+      std::vector<std::string> keys;
+      uint64_t missing_count = 0;
+      for (const auto& [key, times] : queue.enqueue_times) {
+        const auto is_earlier = [&](int64_t time) { return time <= drain.invoked.time; };
+        const int64_t count = std::ranges::count_if(times, is_earlier) - queue.dequeue_counts[key];
+        if (count <= 0) continue;
+        keys.push_back(key);
+        missing_count += static_cast<uint64_t>(count);
+      }
+      if (missing_count <= queue.unseen_count) continue;
+      for (const std::string& key : keys) {
+        Call& call = add_call(drain);
+        call.key = key;
+        call.function = "dequeue";
+        call.result = "nil";
+        history_.source.lines.push_back({drain.invoked.line, drain.completed->line});
+      }
     }
   }
 
@@ -307,7 +353,7 @@ class JepsenConverter {
     if (kind == ModelKind::kUnorderedQueue) {
       history_.key_origin = "the elements";
       history_.meanings.emplace_back(
-          "elements may get lost, so finding the queue empty counts as no answer");
+          "a dequeue may miss elements, so only a drain can show that one is lost");
     }
     if (false_cas_count_ > 0) {
       offer("With --failed-cas nothing, the history is ok. Knossos reads it that way.").failed_cas =
@@ -319,8 +365,8 @@ class JepsenConverter {
     }
     if (kind == ModelKind::kQueue) {
       offer(
-          "No element is invented or delivered twice. If the queue promises no more, give "
-          "--model unordered-queue.")
+          "No element is invented, delivered twice or missed by the last drain. If the queue "
+          "promises no more, give --model unordered-queue.")
           .kind = ModelKind::kUnorderedQueue;
     }
   }
@@ -328,6 +374,7 @@ class JepsenConverter {
   JepsenOps& read_;
   const ReadOptions options_;
   JepsenHistory& history_;
+  std::map<std::string, Queue> queues_;
   bool adds_return_values_ = false;
   bool has_only_string_keys_ = true;
   bool has_nil_reads_ = false;

@@ -69,7 +69,7 @@ class Debugger {
   }
 
   WebResponse answer(const WebRequest& request) {
-    if (request.path == "/") return {.code = 302, .location = "/run/0"};
+    if (request.path.empty() || request.path == "/") return {.code = 302, .location = "/run/0"};
     if (request.is_post && request.path == "/run") return add(std::nullopt, request.body);
     size_t number = 0;
     const std::string_view path = request.path;
@@ -111,7 +111,7 @@ class Debugger {
   static WebResponse refused(const std::string& why) { return json(400, {{"error", why}}); }
   static WebResponse not_found(const WebRequest& request) {
     return text(404, fmt::format("{} was not found. The debugger forgets all changed runs when it "
-                                 "exits. The first run is at /run/0.",
+                                 "exits. The first run is at the address that it has printed.",
                                  request.path));
   }
   static WebResponse file(size_t number, std::string_view ending, std::string body) {
@@ -142,10 +142,10 @@ class Debugger {
     const std::optional<std::string> html = output_of_child(draw, kRunWallNsMax);
     if (!html) return text(500, "The run was stopped, because it took over a minute.");
     if (html->empty()) {
-      return text(
-          500, fmt::format("The process that simulated this run crashed. For details, download the "
-                           "run from /run/{}.txtpb and pass it to `tallysim run --scenario`.",
-                           number));
+      return text(500,
+                  "The process that simulated this run crashed. For details, download the "
+                  "run, by adding .txtpb to this address, and pass it to `tallysim run "
+                  "--scenario`.");
     }
     return {.body = *html};
   }
@@ -271,11 +271,11 @@ int play_command(const SubjectChoice& choice, const RunOptions& options, uint16_
                     run_command_line(spec.seed, flags_of(choice, options)), has_tour);
   error = serve(
       port,
-      [&](uint16_t chosen) {
+      [&](const std::string& address) {
         fmt::print(
             "The debugger runs until you press Ctrl-C. Open this address in a browser:\n\n"
-            "    http://127.0.0.1:{}/\n\n",
-            chosen);
+            "    {}\n\n",
+            address);
         std::fflush(stdout);
       },
       [&](const WebRequest& request) { return debugger.answer(request); });

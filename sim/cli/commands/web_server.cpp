@@ -5,8 +5,12 @@
 #include <event2/event.h>
 #include <event2/http.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <openssl/crypto.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstring>
@@ -25,6 +29,7 @@ constexpr int kTimeoutSeconds = 30;
 
 struct Server {
   uint16_t port = 0;
+  std::string root;  // "/" and the token
   const std::function<WebResponse(const WebRequest&)>& answer;
 };
 
@@ -39,6 +44,11 @@ std::string refusal(const Server& server, evhttp_request* request) {
   std::string error = foreign_site_error(header(request, "Host"), origin,
                                          fmt::format("{}:{}", kLoopback, server.port));
   if (!error.empty()) return error;
+  const std::string_view path = evhttp_request_get_uri(request);
+  if (path.size() < server.root.size() ||
+      CRYPTO_memcmp(path.data(), server.root.data(), server.root.size()) != 0) {
+    return "Open the address that the debugger has printed. It is new at every start.";
+  }
   // Only a GET request may lack the header Origin, because browsers omit it when a page sends a GET
   // request to its own server.
   const bool is_post = evhttp_request_get_command(request) == EVHTTP_REQ_POST;
@@ -58,7 +68,7 @@ void on_request(evhttp_request* request, void* context) {
     std::string body(evbuffer_get_length(input), '\0');
     evbuffer_remove(input, body.data(), body.size());
     answer = server.answer({evhttp_request_get_command(request) == EVHTTP_REQ_POST,
-                            evhttp_request_get_uri(request), std::move(body)});
+                            evhttp_request_get_uri(request) + server.root.size(), std::move(body)});
   }
   evkeyvalq* headers = evhttp_request_get_output_headers(request);
   evhttp_add_header(headers, "Content-Type", answer.type.c_str());
@@ -66,7 +76,9 @@ void on_request(evhttp_request* request, void* context) {
   evhttp_add_header(headers, "Content-Security-Policy", "frame-ancestors 'none'");
   evhttp_add_header(headers, "Cross-Origin-Resource-Policy", "same-origin");
   evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
-  if (!answer.location.empty()) evhttp_add_header(headers, "Location", answer.location.c_str());
+  evhttp_add_header(headers, "Referrer-Policy", "same-origin");
+  if (!answer.location.empty())
+    evhttp_add_header(headers, "Location", (server.root + answer.location).c_str());
   if (!answer.file_name.empty()) {
     const std::string saved = fmt::format("attachment; filename=\"{}\"", answer.file_name);
     evhttp_add_header(headers, "Content-Disposition", saved.c_str());
@@ -77,7 +89,7 @@ void on_request(evhttp_request* request, void* context) {
 
 }  // namespace
 
-std::string serve(uint16_t port, const std::function<void(uint16_t port)>& on_start,
+std::string serve(uint16_t port, const std::function<void(const std::string& address)>& on_start,
                   const std::function<WebResponse(const WebRequest&)>& answer) {
   // Ignore SIGPIPE, which would end the process if a browser closed its connection too early.
   std::signal(SIGPIPE, SIG_IGN);
@@ -97,9 +109,12 @@ std::string serve(uint16_t port, const std::function<void(uint16_t port)>& on_st
   sockaddr_in address{};
   socklen_t size = sizeof address;
   getsockname(evhttp_bound_socket_get_fd(bound), reinterpret_cast<sockaddr*>(&address), &size);
-  Server server{ntohs(address.sin_port), answer};
+  std::array<uint8_t, 16> token{};
+  if (getentropy(token.data(), token.size()) != 0)
+    return fmt::format("cannot get random numbers: {}", std::strerror(errno));
+  Server server{ntohs(address.sin_port), fmt::format("/{:02x}", fmt::join(token, "")), answer};
   evhttp_set_gencb(http.get(), on_request, &server);
-  on_start(server.port);
+  on_start(fmt::format("http://{}:{}{}/", kLoopback, server.port, server.root));
   event_base_dispatch(base.get());
   return {};
 }

@@ -3,6 +3,8 @@
 // The server listens only on the loopback address. But other websites that are open in the user's
 // browser can still send requests to it. To keep them out, the server refuses requests that name
 // another site (core/same_site.h), and POST requests that have no Origin header, or no JSON.
+// Other users of this computer are kept out by a random token, with which every path must begin.
+// The paths below are without it.
 #pragma once
 
 #include <cstdint>
@@ -26,9 +28,9 @@ struct WebResponse {
 };
 
 // Answers requests until the process ends. If `port` is 0, the operating system chooses a free one.
-// Calls `on_start` with the port as soon as browsers can connect. Returns an error message if the
-// server cannot listen on the port.
-std::string serve(uint16_t port, const std::function<void(uint16_t port)>& on_start,
+// Calls `on_start` with the address as soon as browsers can connect. Returns an error message if
+// the server cannot listen on the port.
+std::string serve(uint16_t port, const std::function<void(const std::string& address)>& on_start,
                   const std::function<WebResponse(const WebRequest&)>& answer);
 
 }  // namespace tally::tools

@@ -29,26 +29,6 @@ size_t end_of_flags(CLI::App& app, std::span<char*> words) {
   return words.size();
 }
 
-using Variables = google::protobuf::RepeatedPtrField<std::string>;
-
-bool inherit(const std::string& name, Variables& all) {
-  const char* value = std::getenv(name.c_str());
-  if (value != nullptr) all.Add(fmt::format("{}={}", name, value));
-  return value != nullptr;
-}
-
-std::string take_variables(const std::vector<std::string>& given, Variables& all) {
-  for (const std::string& variable : given) {
-    if (variable.find('=') != std::string::npos) {
-      all.Add(std::string(variable));
-    } else if (!inherit(variable, all)) {
-      return fmt::format("--env {}: this variable is not set; export it, or give NAME=VALUE",
-                         variable);
-    }
-  }
-  return {};
-}
-
 std::string take_test_command(std::span<char*> words, SubjectChoice& choice) {
   if (words.empty() || words[0][0] == '-')
     return "give a command after --, and all flags before it";
@@ -60,9 +40,13 @@ std::string take_test_command(std::span<char*> words, SubjectChoice& choice) {
   std::error_code error;
   command.set_directory(std::filesystem::current_path(error));
   if (error) return "cannot find the current directory: " + error.message();
-  // Programs and packages are found through these. Others could put secrets into a capsule.
-  for (const char* name : {"PATH", "HOME"}) inherit(name, *command.mutable_environment());
-  return take_variables(choice.variables, *command.mutable_environment());
+  // Programs and packages are found through these, so a capsule has their values.
+  for (const char* name : {"PATH", "HOME"}) {
+    if (const char* value = std::getenv(name))
+      command.add_environment(fmt::format("{}={}", name, value));
+  }
+  for (const std::string& variable : choice.variables) command.add_environment(variable);
+  return {};
 }
 
 }  // namespace
@@ -84,7 +68,8 @@ std::optional<int> parse_with_test_command(CLI::App& app, int argc, char** argv,
   if (end < words.size()) {
     error = take_test_command(words.subspan(end + 1), choice);
   } else if (!choice.source.file.empty()) {
-    error = take_variables(choice.variables, *choice.source.compose.mutable_environment());
+    for (const std::string& variable : choice.variables)
+      choice.source.compose.add_environment(variable);
   } else if (!choice.variables.empty()) {
     error = "--env needs a command after --, or --cluster with a compose project";
   }

@@ -1,6 +1,7 @@
 #include "sim/cli/runner/run.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <chrono>
@@ -402,6 +403,21 @@ std::string divergence_text(const sim::Divergence& divergence, const sim::Capsul
                     printable(capsule.commit()), program_name(), run);
 }
 
+// Names the values that a replay takes from this computer, and cannot compare.
+std::string unsaved_values_text(const sim::Scenario& scenario) {
+  std::set<std::string> names;
+  if (scenario.has_compose()) names.emplace(".env");
+  for (const auto* all : {&scenario.command().environment(), &scenario.compose().environment()}) {
+    for (const std::string& one : *all) {
+      if (one.find('=') == one.npos) names.insert(printable(one));
+    }
+  }
+  if (names.empty()) return {};
+  return sim::wrapped("input: ", fmt::format("the file lacks the values of {}, and other values "
+                                             "can give another run",
+                                             fmt::join(names, ", ")));
+}
+
 void print_replay(const SubjectChoice& choice, const RunOptions& options,
                   const sim::Capsule& capsule, const RunResult& result, ReplayOutcome outcome,
                   const sim::Divergence& divergence, bool is_deterministic, EventTexts& events) {
@@ -425,6 +441,7 @@ void print_replay(const SubjectChoice& choice, const RunOptions& options,
       fmt::print("{}",
                  divergence_text(divergence, capsule, result, events, flags_of(choice, options)));
     }
+    if (!divergence.same) fmt::print("{}", unsaved_values_text(capsule.scenario()));
     const int code = replay_exit_code(outcome);
     fmt::print("{}", outcome == ReplayOutcome::kDiverged
                          ? verdict_line(code, "to repeat the recorded run; inconclusive")

@@ -133,12 +133,15 @@ class Sweep {
   std::string shared_start_row() const {
     const auto is_about_boot = [](const std::string& one) { return one.starts_with("boot_seed"); };
     if (!trial_.calm_test || !trial_.calm_test->has_long_solo || !options_.scenario.swarm() ||
+        options_.last_seed <= sim::kLastUnsharedTestSeed ||
         options_.scenario.params().has_boot_seed() ||
         std::ranges::any_of(options_.assignments, is_about_boot))
       return {};
     return labelled("note",
-                    "most seeds share the test's start with others, and so its hash seeds and "
-                    "random numbers; --set boot_seed=0 gives each its own");
+                    fmt::format("most seeds above {} share the test's start with others, and so "
+                                "its hash seeds and random numbers; --set boot_seed=0 gives each "
+                                "its own",
+                                sim::kLastUnsharedTestSeed));
   }
 
   uint64_t elapsed_ns() const {

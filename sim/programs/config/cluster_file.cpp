@@ -235,7 +235,7 @@ std::string read_with_project(const std::string& path, const ClusterFile& file,
   try {
     const Project project = load_project(compose, setup.compose, setup.warnings);
     ClusterFile whole = file;
-    whole.set_compose(setup.compose.config());
+    whole.set_compose(project.content);
     setup.hash = hash_of(whole);
     return ClusterReader(path, file, locations, setup, &project).read();
   } catch (const ProjectError& error) {

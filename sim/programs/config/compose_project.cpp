@@ -4,6 +4,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <filesystem>  // allow(os-header): a project is read before any run
 
@@ -18,34 +20,74 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// No variable of the user's shell may reach a run, or a capsule.
+// No other variable of the user's shell may reach a run.
 std::vector<std::string> compose_environment(const Project& project, const ComposeRecord& record) {
-  std::map<std::string, std::string> all = {{"PWD", "PWD=" + project.folder}};
+  std::map<std::string, std::string> all = {{"PWD", project.folder}};
   for (const auto& [name, rest] : {std::pair("HOME", "/.docker"), std::pair("DOCKER_CONFIG", "")}) {
     // allow(environment): docker only finds its plugins there
-    if (const char* value = std::getenv(name))
-      all["DOCKER_CONFIG"] = fmt::format("DOCKER_CONFIG={}{}", value, rest);
+    if (const char* value = std::getenv(name)) all["DOCKER_CONFIG"] = std::string(value) + rest;
   }
   // Host names and tags have the project's name, which is that of its folder unless it is given.
   if (const std::optional<Datum> old = object_in(record.config()); old && old->find("name"))
-    all["COMPOSE_PROJECT_NAME"] = "COMPOSE_PROJECT_NAME=" + old->find("name")->text;
-  for (const std::string& one : record.environment()) all[one.substr(0, one.find('='))] = one;
+    all["COMPOSE_PROJECT_NAME"] = old->find("name")->text;
+  for (const std::string& one : record.environment()) {
+    if (std::string error = add_given_variable(one, all); !error.empty()) throw ProjectError{error};
+  }
   std::vector<std::string> lines;
   lines.reserve(all.size());
-  for (const auto& [name, line] : all) lines.push_back(line);
+  for (const auto& [name, value] : all) lines.push_back(fmt::format("{}={}", name, value));
   return lines;
+}
+
+// As `docker compose up` does, a file with a default name takes the first override file beside it.
+std::vector<std::string> files_of(const Project& project) {
+  const fs::path folder = project.folder;
+  const fs::path name = fs::path(project.path).filename();
+  if (name.stem() != "compose" && name.stem() != "docker-compose") return {folder / name};
+  for (const char* other : {"compose.override.yml", "compose.override.yaml",
+                            "docker-compose.override.yml", "docker-compose.override.yaml"}) {
+    if (std::error_code ignored; name.extension() != ".json" && fs::exists(folder / other, ignored))
+      return {folder / name, folder / other};
+  }
+  return {folder / name};
+}
+
+std::string text_of_files(const Project& project) {
+  std::string text;
+  for (const std::string& file : files_of(project)) text += read_cluster_text(file).text;
+  return text;
+}
+
+// Returns true if compose may have put values into the project that are in none of its files. An
+// included or extended file can bring its own .env.
+bool may_have_secrets(const Project& project, const ComposeRecord& record) {
+  const auto is_name = [](const std::string& one) { return one.find('=') == one.npos; };
+  const std::string text = text_of_files(project);
+  const auto has_key = [&](const char* key) { return text.find(key) != text.npos; };
+  std::error_code ignored;
+  return fs::exists(project.folder + "/.env", ignored) ||
+         std::ranges::any_of(record.environment(), is_name) ||
+         std::ranges::any_of(std::array{"env_file", "include", "extends"}, has_key);
+}
+
+std::optional<Datum> copy_in(const ComposeRecord& record) {
+  std::optional<Datum> copy = object_in(record.config());
+  if (copy && copy->find("services") == nullptr) copy.reset();
+  return copy;
 }
 
 // Returns nullopt if compose is not installed. Its version 1 prints no JSON.
 std::optional<CommandOutput> ask_compose(const Project& project, const ComposeRecord& record) {
   using Words = std::vector<std::string>;
   for (const Words& tool : {Words{"docker-compose"}, Words{"docker", "compose"}}) {
-    const auto run = [&](Words words) {
-      words.insert(words.begin(), tool.begin(), tool.end());
-      return run_real_command(words, compose_environment(project, record));
+    const auto run = [&](Words command) {
+      command.insert(command.begin(), tool.begin(), tool.end());
+      return run_real_command(command, compose_environment(project, record));
     };
-    const CommandOutput config = run(
-        {"-f", project.folder / fs::path(project.path).filename(), "config", "--format", "json"});
+    Words words;
+    for (const std::string& file : files_of(project)) words.insert(words.end(), {"-f", file});
+    words.insert(words.end(), {"config", "--format", "json"});
+    const CommandOutput config = run(words);
     if (config.has_succeeded) return config;
     const CommandOutput version = run({"version", "--short"});
     if (version.has_succeeded && !version.output.starts_with("1.")) return config;
@@ -86,11 +128,12 @@ Datum saved_config(const std::string& path, const ComposeRecord& record,
   return config_in(text.text);
 }
 
-Datum find_config(const Project& project, const ComposeRecord& record,
-                  std::set<std::string>& warnings) {
+// Returns nullopt if the copy in `record` must stand in for the project.
+std::optional<Datum> find_config(const Project& project, const ComposeRecord& record,
+                                 std::set<std::string>& warnings) {
   std::error_code ignored;
   if (!fs::exists(project.path, ignored)) {
-    if (record.has_config()) return config_in(record.config());
+    if (copy_in(record)) return std::nullopt;
     throw ProjectError{"there is no such compose file"};
   }
   const CleanText text = read_cluster_text(project.path);
@@ -103,21 +146,15 @@ Datum find_config(const Project& project, const ComposeRecord& record,
   const std::set<std::string> said = messages_of_compose(asked ? asked->errors : "");
   if (asked && asked->has_succeeded) {
     for (const std::string& message : said) warnings.insert("compose says: " + message);
-    for (const char* ending : {".override.yaml", ".override.yml"}) {
-      if (const fs::path other = fs::path(project.path).replace_extension(ending);
-          fs::exists(other, ignored))
-        warnings.insert(printable(other.string()) +
-                        " is not read; to merge files, name both in the `path` of an `include`");
-    }
     return config_in(asked->output);
   }
   const std::string why =
       asked ? fmt::format("compose, which gets variables only from .env and --env, says: {}",
                           fmt::join(said, "; "))
             : "Docker Compose 2 or later is not installed";
-  if (record.has_config()) {
+  if (copy_in(record)) {
     warnings.insert("the project is run as it was recorded, because " + why);
-    return config_in(record.config());
+    return std::nullopt;
   }
   if (asked) throw ProjectError{why};
   const std::string saved = fs::path(project.path).replace_extension(".json");
@@ -184,10 +221,20 @@ Project load_project(const std::string& path, ComposeRecord& record,
   Project project;
   project.path = path;
   project.folder = fs::weakly_canonical(fs::absolute(path, ignored).parent_path(), ignored);
-  Datum config = find_config(project, record, warnings);
+  std::optional<Datum> copy = copy_in(record);
+  std::optional<Datum> found = find_config(project, record, warnings);
+  Datum& config = found ? *found : *copy;
   make_portable(config, project.folder, 0);
-  record.set_config(datum_text(config, Syntax::kJson));
   read_services(config, project, warnings);
+  project.content = datum_text(config, Syntax::kJson);
+  record.set_config(project.content);
+  if (!found || !may_have_secrets(project, record)) return project;
+  const Datum name{.kind = Datum::Kind::kMap,
+                   .items = {{.kind = Datum::Kind::kString, .text = "name"},
+                             {.kind = Datum::Kind::kString, .text = project.name}}};
+  record.set_config(datum_text(name, Syntax::kJson));
+  // Even a hash would give a short password away. A file with a copy expects the hash of one.
+  if (!copy) project.content = text_of_files(project);
   return project;
 }
 

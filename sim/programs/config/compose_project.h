@@ -82,13 +82,15 @@ struct Project {
   std::string path;    // of its file, as the user has named it
   std::string folder;  // a whole path
   std::string name;
+  std::string content;  // tells a replay whether the project has changed
   std::vector<Service> services;
   std::map<std::string, os::Subnet> subnets;  // of those networks that name one
 };
 
 // Tells by its name or its first character whether a file is no cluster file.
 bool is_compose_file(const std::string& path);
-// Asks compose, or else takes its saved output or that of `record`. Leaves the result there too.
+// Asks compose, or else takes its saved output or that of `record`. Leaves the result there too,
+// or only the project's name if the result may contain secrets.
 Project load_project(const std::string& path, ComposeRecord& record,
                      std::set<std::string>& warnings);
 // ---- service_keys.cpp

@@ -230,6 +230,20 @@ std::optional<std::string> RealFiles::find_input(const std::string& name) const 
   return !name.empty() && fs::exists(real_status(path)) ? std::optional(path) : std::nullopt;
 }
 
+std::string add_given_variable(const std::string& given, std::map<std::string, std::string>& all) {
+  const size_t sign = given.find('=');
+  const std::string name = given.substr(0, sign);
+  if (name.empty()) return excerpt(given) + " must have the form NAME or NAME=VALUE";
+  // allow(environment): the user has named it, and it is read before any run
+  const char* value = sign == given.npos ? std::getenv(name.c_str()) : &given[sign + 1];
+  if (value == nullptr) {
+    return fmt::format("--env {}: this variable is not set; export it, or give NAME=VALUE",
+                       printable(name));
+  }
+  all[name] = value;
+  return {};
+}
+
 bool may_be_image(const std::string& real_path) {
   if (!fs::is_regular_file(real_status(real_path))) return true;
   const std::string line = first_line_of(real_path);

@@ -26,6 +26,10 @@ bool may_be_image(const std::string& real_path);
 // False for an image's layout.
 bool is_plain_folder(const std::string& real_path);
 
+// Adds a variable of --env to `all`. NAME without a value takes it from this process, so that no
+// file has to store it. Returns an error, or "".
+std::string add_given_variable(const std::string& given, std::map<std::string, std::string>& all);
+
 // These three are for a test that begins in the real `folder`, and sees files at their real paths.
 // Returns why a shell could not start the program `name` there, or "".
 std::string command_error(const std::string& folder, const std::string& name,

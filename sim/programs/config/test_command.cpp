@@ -43,9 +43,7 @@ std::string set_up_test(const TestCommand& command, ClusterSetup& setup) {
   variables["PYTHONFAULTHANDLER"] = "1";  // through which we learn where its threads stand
   variables["PWD"] = command.directory();
   for (const std::string& one : command.environment()) {
-    const size_t sign = one.find('=');
-    if (sign == 0 || sign == one.npos) return excerpt(one) + " must have the form NAME=VALUE";
-    variables[one.substr(0, sign)] = one.substr(sign + 1);
+    if (std::string error = add_given_variable(one, variables); !error.empty()) return error;
   }
   std::vector<std::string> words = launch.start.arguments;
   for (const auto& [name, value] : variables) words.push_back(value);

@@ -35,6 +35,8 @@ inline constexpr const char* kClientHangs = "a client does not finish";
 inline constexpr const char* kNoService = "the healed nodes do not execute commands";
 
 inline constexpr const char* kTestHangs = "does not end";
+// No `known` line applies to it.
+inline constexpr const char* kUnreadFailures = "reports failures without a name";
 
 struct Finding {
   // How the verdict lists `calls` behind the message.

@@ -57,6 +57,7 @@ std::set<VirtualTime> Findings::admission_times() const {
 }
 
 std::string Findings::known_as(const Finding& finding) const {
+  if (finding.rule == kUnreadFailures) return {};
   for (const std::string& text : allowances_.known) {
     if (is_known_as(finding, text)) return text;
   }

@@ -110,8 +110,12 @@ void ServiceRole::give_up_on_health() {
     return;
   has_given_up_on_health_ = true;
   operator_.set_checking(false);
-  programs_.findings.warn(
-      fmt::format("{} never gets healthy, so its health is not checked; {}", name(), symptom()));
+  const std::string text =
+      fmt::format("{} never gets healthy, so its health is not checked; {}", name(), symptom());
+  programs_.findings.warn(text);
+  // Nothing else could show that the service works.
+  if (!programs_.setup.has_workload() && programs_.setup.templates.empty())
+    programs_.findings.doubt(text);
 }
 
 // The others may depend on a service that is still starting.

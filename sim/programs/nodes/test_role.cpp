@@ -294,6 +294,9 @@ void TestRole::judge(TestVerdict verdict) {
     return std::tuple(clause_of(one) != sought, std::ranges::count(aliases_of(one), sought) == 0,
                       fails_without_faults(one));
   });
+  const auto is_known = [&](const Finding& one) { return programs_.findings.is_known(one); };
+  if (verdict.unread && !findings.empty() && std::ranges::all_of(findings, is_known))
+    findings = {*verdict.unread};
   for (Finding& finding : findings) explain(finding);
   programs_.findings.report_independent(findings);
 }

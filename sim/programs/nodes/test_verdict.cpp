@@ -139,7 +139,21 @@ TestVerdict judge_test(const TestReport& report, const TestEnd& end) {
     verdict.findings.push_back(std::move(*finding));
   }
 
-  if (report.runner.empty() && !report.is_empty) {
+  if (report.unread_failure_count > 0) {
+    verdict.unread = {
+        .oracle = Oracle::kTest,
+        .rule = kUnreadFailures,
+        .message = fmt::format("beside the known ones, {} counts {} whose test Tally cannot name",
+                               report.runner, counted(report.unread_failure_count, "failure")),
+        .who = report.runner,
+        .is_offered = false};
+  }
+
+  const std::string cached = fmt::format("Go has taken {} from its cache; give it -count=1",
+                                         counted(report.cached_count, "package"));
+  if (report.cached_count > 0 && report.is_empty) {
+    verdict.vacuity = "no test has run, because " + cached;
+  } else if (report.runner.empty() && !report.is_empty) {
     if (has_succeeded)
       verdict.remarks.emplace_back(
           "no known test runner reports its tests, so only the exit code is judged");
@@ -152,6 +166,7 @@ TestVerdict judge_test(const TestReport& report, const TestEnd& end) {
     verdict.remarks.push_back(
         fmt::format("{} skips {}", report.runner, counted(report.skipped_count, "test")));
   }
+  if (report.cached_count > 0 && !report.is_empty) verdict.remarks.push_back(cached);
   verdict.is_cut_short = !end.exit || end.exit->signal != 0 || report.is_cut_short ||
                          report.lacks_last_line || !report.running.empty();
   if (verdict.is_cut_short)

@@ -24,7 +24,9 @@ struct TestEnd {
 
 struct TestVerdict {
   std::vector<Finding> findings = {};  // none is a consequence of another
-  std::string vacuity = {};            // why the run proves nothing even without findings, or ""
+  // Takes their place if all are known, but the runner has counted more failures.
+  std::optional<Finding> unread = {};
+  std::string vacuity = {};  // why the run proves nothing even without findings, or ""
   std::vector<std::string> remarks = {};
   bool is_cut_short = false;  // so later tests have not run
 };

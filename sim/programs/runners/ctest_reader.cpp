@@ -135,6 +135,7 @@ class CtestReader : public RunnerReader {
                            remainder_of(number_at(after(line, " out of ")),
                                         count_of(line, "tests failed") + skipped_in_total_count_);
     earlier_passed_count_ = results.passed_count;
+    results.failure_total = count_of(line, "tests failed");
     skipped_in_total_count_ = 0;
     has_verdicts_ = stage_ == Stage::kOpen;
     results.has_tests = true;

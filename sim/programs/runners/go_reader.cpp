@@ -157,7 +157,12 @@ class GoReader : public RunnerReader {
       // `go test` reports a test that calls os.Exit(0) as a panic, so this "ok" is a child's.
       if (is_package_ok && !roots_.empty()) return true;
       if (is_package_ok) panic_ = {};
-      results.note_run(line.ends_with("[no tests to run]"));
+      if (is_package_ok && has(line, "\t(cached)")) {
+        passed_leaf_.clear();
+        results = {.cached_count = 1, .has_empty_run = true};
+      } else {
+        results.note_run(line.ends_with("[no tests to run]"));
+      }
       results.may_hide_passes = !is_verbose_ && results.has_tests;
       stage_ = Stage::kDone;
     } else if (line.ends_with("PASS") || line.ends_with("FAIL")) {

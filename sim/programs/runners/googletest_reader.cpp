@@ -92,6 +92,8 @@ class GoogletestReader : public RunnerReader {
       if (needs_totals_) results.passed_count += number_at(line);
     } else if (consume(line, "[  SKIPPED ] ")) {
       if (needs_totals_) results.skipped_count += number_at(line);
+    } else if (line.ends_with(" FAILED TEST") || line.ends_with(" FAILED TESTS")) {
+      results.failure_total = number_at(line);
     } else if (has(line, " DISABLED TEST") && consume(line, "YOU HAVE ")) {
       results.skipped_count += number_at(line);
     } else {

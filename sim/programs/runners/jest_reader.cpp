@@ -69,6 +69,7 @@ class JestReader : public RunnerReader {
       test_.clear();
     } else if (has_suites_ && line.starts_with("Tests: ") && line.ends_with(" total")) {
       results.passed_count = count_of(line, "passed");
+      results.failure_total = count_of(line, "failed");
       results.skipped_count = count_of(line, "skipped") + count_of(line, "todo");
       results.note_run(count_of(line, "total") == 0);
       has_totals_ = true;

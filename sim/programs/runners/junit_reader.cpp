@@ -20,7 +20,9 @@ class Junit4Reader : public RunnerReader {
       has_run_ = consume(line, "Time: ") && consists_of(line, "0123456789.,");
     } else if (consume(line, "OK (") ||
                (has(line, ",  Failures: ") && consume(line, "Tests run: "))) {
-      results.passed_count = remainder_of(number_at(line), number_at(after(line, "Failures: ")));
+      results.failure_total = number_at(after(line, "Failures: "));
+      results.read_failure_count = failure_count_;
+      results.passed_count = remainder_of(number_at(line), results.failure_total);
       results.note_run(number_at(line) == 0);
       stage_ = Stage::kDone;
     } else if (line == "FAILURES!!!") {
@@ -68,6 +70,7 @@ class Junit5Reader : public RunnerReader {
     // A failed assumption aborts a test.
     results.skipped_count += count_of(line, "tests skipped") + count_of(line, "tests aborted");
     results.passed_count += count_of(line, "tests successful");
+    results.failure_total += count_of(line, "tests failed");
     if (has(line, " tests failed ")) stage_ = Stage::kDone;
   }
 

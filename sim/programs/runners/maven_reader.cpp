@@ -85,6 +85,7 @@ class MavenReader : public RunnerReader {
         number_at(after(line, "Failures: ")) + number_at(after(line, "Errors: "));
     results.skipped_count = number_at(after(line, "Skipped: "));
     results.passed_count = remainder_of(run_count, failed_count + results.skipped_count);
+    results.failure_total = failed_count;
     results.note_run(run_count == 0);
     results.running = TestList();
     if (number_at(after(line, "Flakes: ")) > 0 && results.retried.empty()) {

@@ -42,7 +42,7 @@ class MochaReader : public RunnerReader {
     } else if (stage_ == Stage::kResting && line == " pending") {
       results.skipped_count += *count;
     } else if (stage_ == Stage::kResting && line == " failing") {
-      failed_count_ = *count;
+      results.failure_total = failed_count_ = *count;
       results.has_tests = true;
       stage_ = Stage::kReporting;
     } else {
@@ -57,6 +57,7 @@ class MochaReader : public RunnerReader {
     constexpr size_t kSecondTitleIndent = 7;
     if (indent == 2 && consume(line, std::to_string(number_ + 1) + ") ")) {
       ++number_;
+      ++results.read_failure_count;
       test_ = line;
       title_indent_ = kSecondTitleIndent;
       return;

@@ -41,7 +41,10 @@ class PytestReader : public RunnerReader {
     // With --timeout-method=thread, the plugin pytest-timeout ends the process.
     if (has_timed_out_) results.fail(test_).how = kDoesNotEnd;
     // An option such as -rs leaves the failures out of the summary.
-    if (results.failed.empty()) results.failed = sections_;
+    if (results.failed.empty()) {
+      results.failed = sections_;
+      results.read_failure_count = section_count_;
+    }
     TestList sections = sections_;
     for (const FailedTest& listed : results.failed.all()) {
       std::string title(has(listed.name, "::") ? after(listed.name, "::") : listed.name);
@@ -101,6 +104,7 @@ class PytestReader : public RunnerReader {
     results.passed_count =
         count_of(line, "passed") + count_of(line, "xfailed") + count_of(line, "xpassed");
     results.skipped_count = count_of(line, "skipped");
+    results.failure_total = failed_count;
     const bool has_run = results.passed_count + results.skipped_count + failed_count > 0;
     const std::string_view first = before(before(line, " in "), ",");
     // With --collect-only, or with the states of a plugin, the totals have other words.
@@ -187,6 +191,7 @@ class PytestReader : public RunnerReader {
       line = after(line.substr(0, line.rfind(" _")), "_ ");
       if (consume(line, "ERROR at ")) line = after(line, " of ");
       consume(line, "ERROR collecting ");
+      ++section_count_;
       // Tests of two files can share a title. Later ones keep the reason from the summary.
       title_ = sections_.add(line, results.now).reason.empty() ? line : "";
       is_in_capture_ = false;
@@ -217,9 +222,15 @@ class PytestReader : public RunnerReader {
 
   void read_summary(std::string_view line, Results& results) {
     const bool is_rerun = consume(line, "RERUN ");
-    if (!is_rerun && !consume(line, "FAILED ") && !consume(line, "ERROR ")) return;
+    if (line.starts_with("SUBFAILED") && has(line, ".py::")) {
+      // The subtest's parameters precede the id of its test.
+      line.remove_prefix(line.rfind(' ', line.find(".py::")) + 1);
+    } else if (!is_rerun && !consume(line, "FAILED ") && !consume(line, "ERROR ")) {
+      return;
+    }
     if (part_ != Part::kSummary && !has(before(line, " "), ".py::")) return;
     appear(Stage::kResting);
+    if (!is_rerun) ++results.read_failure_count;
     const std::string_view id = id_of(line, " - ");
     Reason& reason = (is_rerun ? results.retried : results.failed).add(id, results.now).reason;
     if (reason.empty()) extend(reason, after(line.substr(id.size()), " - "));
@@ -235,6 +246,7 @@ class PytestReader : public RunnerReader {
   std::string title_;           // of the traceback being printed, or ""
   bool is_in_capture_ = false;  // A failed test's own output is being printed.
   TestList sections_;
+  uint64_t section_count_ = 0;
 };
 
 }  // namespace

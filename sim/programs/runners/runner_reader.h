@@ -57,14 +57,17 @@ struct Results {
   // A script may start several runners. It is empty only if all of them are.
   void note_run(bool is_empty) { (is_empty ? has_empty_run : has_tests) = true; }
 
-  VirtualTime now{};   // of the current line
-  std::string runner;  // "" stands for the name in the table of runners
-  TestList failed;
-  TestList retried;  // may include tests that have failed in the end
+  VirtualTime now{};        // of the current line
+  std::string runner = {};  // "" stands for the name in the table of runners
+  TestList failed = {};
+  TestList retried = {};  // may include tests that have failed in the end
   TestList running{kTestCountMax};
   uint64_t passed_count = 0;
   uint64_t skipped_count = 0;
-  bool may_hide_passes = false;  // Tests may have passed that `passed_count` lacks.
+  uint64_t cached_count = 0;
+  uint64_t failure_total = 0;  // as the runner reports it; in a sum, only those that were not read
+  uint64_t read_failure_count = 0;  // if the runner can count one test several times
+  bool may_hide_passes = false;     // Tests may have passed that `passed_count` lacks.
   bool has_empty_run = false;
   bool has_tests = false;
   bool is_cut_short = false;
@@ -72,7 +75,7 @@ struct Results {
   bool is_in_doubt = false;  // The runner seems to have run within a test.
   bool has_sure_failure = false;
   bool is_tap = false;
-  std::string broken_plan;
+  std::string broken_plan = {};
 };
 
 // How far a runner has come. This decides which readers see the next line.

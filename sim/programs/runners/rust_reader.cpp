@@ -77,6 +77,7 @@ class RustReader : public RunnerReader {
     if (is_of_other) return;
     end_test(results);
     results.passed_count = passed_count;
+    results.failure_total = failed_count;
     results.skipped_count = count_of(line, "ignored");
     results.note_run(count == 0);
     // Any failure that the final list lacks was a child's.

@@ -57,6 +57,8 @@ struct Reading {
     reader->conclude(copy);
     copy.lacks_last_line |= reader->stage() == Stage::kGuessed || reader->stage() == Stage::kOpen;
     copy.has_sure_failure = has_opened && !copy.is_in_doubt && !copy.failed.empty();
+    copy.failure_total = remainder_of(
+        copy.failure_total, std::max<uint64_t>(copy.failed.size(), copy.read_failure_count));
     if (copy.runner.empty()) copy.runner = runner->name;
     return copy;
   }
@@ -80,6 +82,8 @@ void add_up(const Results& part, Results& sum) {
   for (const FailedTest& test : part.running.all()) sum.running.insert(test);
   sum.passed_count += part.passed_count;
   sum.skipped_count += part.skipped_count;
+  sum.cached_count += part.cached_count;
+  sum.failure_total += part.failure_total;
   sum.may_hide_passes |= part.may_hide_passes;
   sum.has_empty_run |= part.has_empty_run;
   sum.has_tests |= part.has_tests;
@@ -162,6 +166,8 @@ TestReport report_of(const Results& results) {
       .runner = says_nothing(results) ? "" : results.runner,
       .passed_count = results.passed_count,
       .skipped_count = results.skipped_count,
+      .cached_count = results.cached_count,
+      .unread_failure_count = results.failure_total,
       .lacks_last_line = results.lacks_last_line,
       .has_sure_failure = results.has_sure_failure};
   for (const FailedTest& test : results.failed.all()) report.failed.push_back(presentable(test));

@@ -44,6 +44,8 @@ struct TestReport {
   // Sums over all runners. An expected failure counts as passed, and so does a retried test.
   uint64_t passed_count = 0;
   uint64_t skipped_count = 0;
+  uint64_t cached_count = 0;  // packages whose earlier results Go has repeated; they do not count
+  uint64_t unread_failure_count = 0;  // by which the runners' totals exceed what `failed` explains
   // These have failed, and then passed when the runner tried them again. None is in `failed`. The
   // name is "a test" if the runner only counts its retries.
   std::vector<FailedTest> retried = {};

@@ -80,6 +80,7 @@ class UnittestReader : public RunnerReader {
       test_ += "." + method;
     }
     results.fail(test_);
+    ++results.read_failure_count;
     if (is_fixture || begins_with_test(line)) stage_ = Stage::kOpen;
   }
 
@@ -88,9 +89,10 @@ class UnittestReader : public RunnerReader {
     const std::string_view word = before(line, " (");
     if (word != "OK" && word != "FAILED" && word != "NO TESTS RAN") return false;
     results.skipped_count = number_at(after(line, "skipped="));
-    const uint64_t other_count = results.skipped_count + number_at(after(line, "(failures=")) +
-                                 number_at(after(line, "errors=")) +
-                                 number_at(after(line, "unexpected successes="));
+    results.failure_total = number_at(after(line, "(failures=")) +
+                            number_at(after(line, "errors=")) +
+                            number_at(after(line, "unexpected successes="));
+    const uint64_t other_count = results.skipped_count + results.failure_total;
     // Skipped classes and subtests count as skipped, but not as run. So only the marks can tell
     // whether a test has passed beside them.
     const uint64_t passed_count_min = has_pass_mark_ && *run_count_ > 0 ? 1 : 0;

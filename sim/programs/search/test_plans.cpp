@@ -94,12 +94,11 @@ void set_wall_clock(uint64_t seed, const Params& params, const TestRun& calm,
   for (int64_t id = 0; Fault & fault : plan) fault.set_id(++id);
 }
 
-// The first seeds have smaller boots, so that even a short sweep has several. Every fifth seed has
-// none: its busy computer or its midnight must also meet what the test does alone.
+// Every fifth seed has none: its busy computer or its midnight must also meet what the test does
+// alone.
 int64_t boot_seed_of_test(uint64_t seed) {
-  if (seed % kBusyPeriod == 0) return 0;
-  const auto small_count = static_cast<uint64_t>(std::bit_width(std::min(seed, kSeedsPerBoot - 1)));
-  return static_cast<int64_t>(small_count + seed / kSeedsPerBoot);
+  if (seed <= kLastUnsharedTestSeed || seed % kBusyPeriod == 0) return 0;
+  return static_cast<int64_t>(seed / kSeedsPerBoot);
 }
 
 }  // namespace

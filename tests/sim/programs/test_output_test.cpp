@@ -47,6 +47,9 @@ std::string receipt_of(const std::string& output) {
   std::string text = report.runner.empty() ? "no runner" : report.runner;
   text += ": " + std::to_string(report.passed_count) + " passed";
   if (report.skipped_count > 0) text += ", " + std::to_string(report.skipped_count) + " skipped";
+  if (report.cached_count > 0) text += ", " + std::to_string(report.cached_count) + " cached";
+  if (report.unread_failure_count > 0)
+    text += ", " + std::to_string(report.unread_failure_count) + " unread";
   if (report.is_empty) text += ", empty";
   if (report.lacks_last_line) text += ", no last line";
   if (!report.running.empty()) text += ", in " + report.running;
@@ -199,6 +202,32 @@ TEST(TestOutput, LeavesUncountedPassesToTheExitCode) {
       {"PASS a.js\nPASS b.js", "no runner: 0 passed"},
       // A skipped class counts as skipped, but not as run.
       {"s.\nRan 1 test in 0.1s\n\nOK (skipped=1)", "unittest: 1 passed, 1 skipped"},
+  });
+}
+
+TEST(TestOutput, ACachedResultOfGoIsNoPass) {
+  expect_receipts({
+      {"ok  \ta\t(cached)", "Go: 0 passed, 1 cached, empty"},
+      {"=== RUN   TestA\n--- PASS: TestA (0.00s)\nPASS\nok  \ta\t(cached)",
+       "Go: 0 passed, 1 cached, empty"},
+      {"ok  \ta\t(cached)\nok  \tb\t0.1s", "no runner: 0 passed, 1 cached"},
+  });
+}
+
+TEST(TestOutput, NoticesFailuresThatOnlyTheTotalsHave) {
+  const std::string summary = "=== short test summary info ===\nFAILED a.py::b - x\n";
+  expect_receipts({
+      {summary + "NEWLY a.py::c - x\n=== 2 failed in 0.10s ===",
+       "pytest: 0 passed, 1 unread; failed a.py::b"},
+      {summary + "ERROR a.py::b - x\n=== 1 failed, 1 error in 0.10s ===",
+       "pytest: 0 passed; failed a.py::b"},
+      {summary + "SUBFAILED[a b] (i=1) a.py::c - x\n=== 2 failed in 0.10s ===",
+       "pytest: 0 passed; failed a.py::b; failed a.py::c"},
+      {"0% tests passed, 2 tests failed out of 2\n\nThe following tests FAILED:\n\t1 - a (Failed)",
+       "ctest: 0 passed, 1 unread; failed a"},
+      {"\nrunning 2 tests\ntest a ... FAILED\ntest result: FAILED. 0 passed; 2 failed",
+       "Rust: 0 passed, 1 unread; failed a"},
+      {"Ran 2 tests in 0.1s\n\nFAILED (failures=1, errors=1)", "unittest: 0 passed, 2 unread"},
   });
 }
 
