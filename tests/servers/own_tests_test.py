@@ -210,8 +210,9 @@ class Surroundings(OwnTest):
 
     def test_only_the_name_of_an_inherited_variable_is_saved(self):
         self.write("test.sh", 'test "$T" = other && sleep 1; exit 1')
-        said = self.sim("sweep", "--seeds", "1..1", "--out", "found", "--shrink", "3s", "--env", "T",
-                        "--", "sh", "test.sh", codes=(1,), env=os.environ | {"T": "hunter2"})
+        said = self.sim("sweep", "--seeds", "1..1", "--out", "found", "--shrink", "3s",
+                        "--env", "T", "--", "sh", "test.sh", codes=(1,),
+                        env=os.environ | {"T": "hunter2"})
         saved = [path.read_text() for path in self.folder.glob("found/*.*")]
         self.assertNotIn("hunter2", said + "".join(saved))
         replay = "replay", "found/seed-1.capsule"

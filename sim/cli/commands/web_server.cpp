@@ -6,7 +6,6 @@
 #include <event2/http.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <openssl/crypto.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -15,6 +14,7 @@
 #include <csignal>
 #include <cstring>
 #include <memory>
+#include <numeric>
 #include <string_view>
 
 #include "core/same_site.h"
@@ -45,8 +45,10 @@ std::string refusal(const Server& server, evhttp_request* request) {
                                          fmt::format("{}:{}", kLoopback, server.port));
   if (!error.empty()) return error;
   const std::string_view path = evhttp_request_get_uri(request);
+  // The time of this comparison does not tell how much of the token was right.
   if (path.size() < server.root.size() ||
-      CRYPTO_memcmp(path.data(), server.root.data(), server.root.size()) != 0) {
+      std::inner_product(server.root.begin(), server.root.end(), path.begin(), 0, std::bit_or(),
+                         std::bit_xor()) != 0) {
     return "Open the address that the debugger has printed. It is new at every start.";
   }
   // Only a GET request may lack the header Origin, because browsers omit it when a page sends a GET
