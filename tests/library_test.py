@@ -235,7 +235,7 @@ class LibraryTest(unittest.TestCase):
         said = status()
         self.assertEqual(said.returncode, 1)
         index = int(re.search(r"nodes 1 and 3 after entry (\d+)", said.stderr)[1])
-        self.assertGreaterEqual(index, int(taken["token"].split(".")[-1]))
+        self.assertGreaterEqual(index, int(taken["token"].split(":")[-1]))
         self.assertEqual(run(*tallyctl, "query", "--node", "3", "door"), "ann\n")
         with urllib.request.urlopen(f"http://127.0.0.1:{metrics_port}/metrics", timeout=20) as page:
             self.assertRegex(page.read().decode(), r'tally_peer_differs_at\{.*peer="1"\} [1-9]')
@@ -263,7 +263,7 @@ class LibraryTest(unittest.TestCase):
         what, last = log.read_text("utf-8").splitlines()[-2:]
         self.assertIn("map::at", what)
         self.assertRegex(last, r"^lockd: crashed while it applied entry \d+ ")
-        self.assertLessEqual(int(re.search(r"\d+", last)[0]), int(freed["token"].split(".")[-1]))
+        self.assertLessEqual(int(re.search(r"\d+", last)[0]), int(freed["token"].split(":")[-1]))
 
     def test_the_simulator_finds_a_bug_in_apply_without_faults(self):
         found, scenario, explanation = self.find_mistake("anybody-can-free")
