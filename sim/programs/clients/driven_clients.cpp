@@ -419,7 +419,7 @@ class DrivenClients final : public ProgramClients {
   const Nodes& nodes_;
   EarlyAnswers& early_answers_;
   Findings& findings_ = programs_.findings;
-  const std::unique_ptr<Model> model_ = make_model(programs_.setup.model->options());
+  const std::unique_ptr<ClusterModel> model_ = make_model(programs_.setup.model->options());
   bool has_any_printed_ = false;
   // From prober() on, they share the last client's machine, and make the final requests:
   // first the one that may ask any node, and then the readers.

@@ -201,7 +201,7 @@ class OpenDuties final : public FinalRequests {
   }
 
   const Programs& programs_;
-  const Model& model_ = *programs_.setup.model;
+  const ClusterModel& model_ = *programs_.setup.model;
   const CallHistory& history_;
   const Workload& workload_;
   std::vector<Duty> duties_;  // the last one is being tried

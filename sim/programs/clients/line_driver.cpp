@@ -47,7 +47,7 @@ class LineDriver final : public Driver {
 
   void send(const ClientCall& call) override {
     is_waiting_ = true;
-    const Model& model = *programs_.setup.model;
+    const ClusterModel& model = *programs_.setup.model;
     is_own_read_ = model.traits().reads_at_own_node && model.only_reads(call);
     earlier_.clear();
     const Recorder& recorder = program_.recorder();

@@ -73,7 +73,7 @@ struct ClusterSetup {
   bool has_free_clients = false;
   uint16_t redis_port = 0;
   int64_t value_bytes_max = 0;
-  std::shared_ptr<const Model> model;
+  std::shared_ptr<const ClusterModel> model;
   Allowances allowances;
   bool may_draw_harsh_disk = true;
   bool has_given_start_time = false;

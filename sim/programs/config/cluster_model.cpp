@@ -97,7 +97,7 @@ class ModelReader : public FieldReader {
       refuse("request[0]", "some request needs a `weight` above 0");
   }
 
-  void check_with(const Model& model) {
+  void check_with(const ClusterModel& model) {
     const auto [field, reason] = model.error();
     refuse(field == "model" && !file_.has_model() ? "check" : field, reason);
     if (file_.has_isolation() && !model.traits().has_isolation)

@@ -28,9 +28,10 @@ History operations_of(const CallHistory& history) {
   return all;
 }
 
-class CounterModel final : public Model {
+class CounterModel final : public ClusterModel {
  public:
-  explicit CounterModel(const ModelOptions& chosen) : Model(chosen, {{Oracle::kLinearizability}}) {}
+  explicit CounterModel(const ModelOptions& chosen)
+      : ClusterModel(chosen, {{Oracle::kLinearizability}}) {}
 
   Requests requests() const override { return counter_requests(); }
   std::string template_error(const std::string& /*sample*/) const override {
@@ -45,7 +46,7 @@ class CounterModel final : public Model {
   }
 
   JepsenForm jepsen_form(const ClientCall& call) const override {
-    JepsenForm form = Model::jepsen_form(call);
+    JepsenForm form = ClusterModel::jepsen_form(call);
     if (!only_reads(call)) form.ended = form.invoked;
     return form;
   }
@@ -80,7 +81,7 @@ class CounterModel final : public Model {
 
 }  // namespace
 
-std::unique_ptr<Model> make_counter(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_counter(const ModelOptions& options) {
   return std::make_unique<CounterModel>(options);
 }
 

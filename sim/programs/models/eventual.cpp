@@ -19,8 +19,8 @@ std::optional<Replicated> replicated_of(const ModelRow& row) {
                     row.sequential != nullptr ? row.sequential->initial_state() : ""};
 }
 
-Model::Traits eventual_traits(const Model& strong) {
-  Model::Traits traits{.oracles = strong.traits().oracles, .reads_at_own_node = true};
+ClusterModel::Traits eventual_traits(const ClusterModel& strong) {
+  ClusterModel::Traits traits{.oracles = strong.traits().oracles, .reads_at_own_node = true};
   std::erase(traits.oracles, Oracle::kLinearizability);
   traits.oracles.push_back(Oracle::kEventualConsistency);
   return traits;
@@ -29,7 +29,7 @@ Model::Traits eventual_traits(const Model& strong) {
 // Reads each key at all nodes until these agree, sends a command, and does so again.
 class UntilAgreement final : public FinalRequests {
  public:
-  UntilAgreement(const Model& model, const Replicated& data, const Healed& healed)
+  UntilAgreement(const ClusterModel& model, const Replicated& data, const Healed& healed)
       : model_(model), data_(data), healed_(healed) {}
 
   std::optional<Next> next(std::optional<size_t> last) override {
@@ -87,7 +87,7 @@ class UntilAgreement final : public FinalRequests {
     return std::min(pause_, healed_.recovers_within / 8);
   }
 
-  const Model& model_;
+  const ClusterModel& model_;
   const Replicated& data_;
   const Healed& healed_;
   Findings& findings_ = healed_.findings;
@@ -100,10 +100,10 @@ class UntilAgreement final : public FinalRequests {
   size_t command_count_ = 0;
 };
 
-class EventualModel final : public Model {
+class EventualModel final : public ClusterModel {
  public:
-  explicit EventualModel(std::unique_ptr<Model> strong)
-      : Model(strong->options(), eventual_traits(*strong)), strong_(std::move(strong)) {}
+  explicit EventualModel(std::unique_ptr<ClusterModel> strong)
+      : ClusterModel(strong->options(), eventual_traits(*strong)), strong_(std::move(strong)) {}
 
   FieldError error() const override {
     if (strong_->traits().oracles.empty())
@@ -138,13 +138,13 @@ class EventualModel final : public Model {
   }
 
  private:
-  const std::unique_ptr<Model> strong_;
+  const std::unique_ptr<ClusterModel> strong_;
   const std::optional<Replicated> data_ = replicated_of(row());
 };
 
 }  // namespace
 
-std::unique_ptr<Model> make_eventual(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_eventual(const ModelOptions& options) {
   return std::make_unique<EventualModel>(options.row->make(options));
 }
 

@@ -10,7 +10,7 @@ namespace {
 
 class FinalReads final : public FinalRequests {
  public:
-  FinalReads(const Model& model, const Healed& healed, bool is_first)
+  FinalReads(const ClusterModel& model, const Healed& healed, bool is_first)
       : model_(model), healed_(healed), waiting_(model.final_reads(healed.history)) {
     for (const RequestTemplate& request : model.options().requests) {
       if (!is_first || !request.is_sent_at_end) continue;
@@ -39,7 +39,7 @@ class FinalReads final : public FinalRequests {
   }
 
  private:
-  const Model& model_;
+  const ClusterModel& model_;
   const Healed& healed_;
   std::deque<ClientOperation> waiting_;
   std::optional<VirtualTime> lags_since_;
@@ -95,11 +95,11 @@ std::unique_ptr<FinalRequests> in_turn(FinalParts parts, Duration first_pause) {
   return std::make_unique<InTurn>(std::move(parts), first_pause);
 }
 
-std::unique_ptr<FinalRequests> make_final_reads(const Model& model, const Healed& healed) {
+std::unique_ptr<FinalRequests> make_final_reads(const ClusterModel& model, const Healed& healed) {
   return std::make_unique<FinalReads>(model, healed, /*is_first=*/true);
 }
 
-std::unique_ptr<FinalRequests> make_read_back(const Model& model, const Healed& healed) {
+std::unique_ptr<FinalRequests> make_read_back(const ClusterModel& model, const Healed& healed) {
   return std::make_unique<FinalReads>(model, healed, /*is_first=*/false);
 }
 

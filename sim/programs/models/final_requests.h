@@ -13,7 +13,7 @@
 
 namespace tally::sim {
 
-class Model;
+class ClusterModel;
 
 // To the judges, requests that touch in time are concurrent.
 inline constexpr Duration kLeastPause = us(1);
@@ -54,9 +54,9 @@ using FinalParts = std::deque<std::function<std::unique_ptr<FinalRequests>()>>;
 
 std::unique_ptr<FinalRequests> in_turn(FinalParts parts, Duration first_pause);
 // Sends the model's final reads, and the file's requests with `at_end`, until each has an answer.
-std::unique_ptr<FinalRequests> make_final_reads(const Model& model, const Healed& healed);
+std::unique_ptr<FinalRequests> make_final_reads(const ClusterModel& model, const Healed& healed);
 // Sends only those reads, and gives them recovers_within_ms anew.
-std::unique_ptr<FinalRequests> make_read_back(const Model& model, const Healed& healed);
+std::unique_ptr<FinalRequests> make_read_back(const ClusterModel& model, const Healed& healed);
 // Sends commands until one has an answer. Those of a given `function` get recovers_within_ms anew.
 std::unique_ptr<FinalRequests> make_final_command(const Healed& healed, std::string function = {});
 

@@ -10,7 +10,7 @@ namespace tally::sim {
 Checked check_transactions(TransactionHistory history, const CallHistory& calls,
                            const ModelOptions& options, const Circumstances& circumstances);
 
-// See Model::count_checks().
+// See ClusterModel::count_checks().
 void count_transaction(const Transaction& transaction, AttemptsByName& checks);
 
 }  // namespace tally::sim

@@ -12,8 +12,8 @@
 namespace tally::sim {
 namespace {
 
-Datum event_of(const ClientCall& call, bool is_end, const Model& model, size_t index, int64_t at_ns,
-               uint64_t process) {
+Datum event_of(const ClientCall& call, bool is_end, const ClusterModel& model, size_t index,
+               int64_t at_ns, uint64_t process) {
   Datum event{Datum::Kind::kMap};
   const auto add = [&](const char* name, Datum value) {
     event.items.push_back({Datum::Kind::kKeyword, name});
@@ -42,7 +42,7 @@ Datum event_of(const ClientCall& call, bool is_end, const Model& model, size_t i
 
 }  // namespace
 
-HistoryText jepsen_history_of(const CallHistory& all, const Model& model, int64_t end_ns) {
+HistoryText jepsen_history_of(const CallHistory& all, const ClusterModel& model, int64_t end_ns) {
   std::vector<std::tuple<int64_t, size_t, bool>> events;
   uint64_t client_count = 0;
   for (size_t i = 0; i < all.size(); ++i) {

@@ -19,7 +19,7 @@ struct HistoryText {
 };
 
 // Open requests end at `end_ns`.
-HistoryText jepsen_history_of(const CallHistory& all, const Model& model, int64_t end_ns);
+HistoryText jepsen_history_of(const CallHistory& all, const ClusterModel& model, int64_t end_ns);
 
 // Counts how the operations in lines of EDN or JSON have ended, by their :f.
 void count_operations(std::string_view lines, AttemptsByName& counts);

@@ -25,22 +25,23 @@ std::vector<std::string> draw_arguments(const std::string& function, uint64_t ra
   return {};
 }
 
-class LinearizableModel final : public Model {
+class LinearizableModel final : public ClusterModel {
  public:
   explicit LinearizableModel(const ModelOptions& chosen)
-      : Model(chosen, {{Oracle::kLinearizability}}) {}
+      : ClusterModel(chosen, {{Oracle::kLinearizability}}) {}
 
   Requests requests() const override {
     return options().requests.empty() ? usual_requests() : requests_from({});
   }
   BulkRequests bulk_requests() const override {
-    return is(queue_model()) ? BulkRequests{"enqueue {key} {unique}"} : Model::bulk_requests();
+    return is(queue_model()) ? BulkRequests{"enqueue {key} {unique}"}
+                             : ClusterModel::bulk_requests();
   }
   std::string request_error(const std::string& line) const override {
     return usual_requests().error(line);
   }
   bool only_reads(const ClientCall& call) const override {
-    return has_pure_reader() && Model::only_reads(call);
+    return has_pure_reader() && ClusterModel::only_reads(call);
   }
 
   std::optional<std::string> expected_instead(const ClientCall& call, const std::string& answer,
@@ -61,7 +62,7 @@ class LinearizableModel final : public Model {
   }
 
   JepsenForm jepsen_form(const ClientCall& call) const override {
-    JepsenForm form = Model::jepsen_form(call);
+    JepsenForm form = ClusterModel::jepsen_form(call);
     if (!call.is_answered()) return form;
     if (answers_truth(call)) form.ended = form.invoked;
     if (is(set_model()) && only_reads(call)) form.ended = list_in(call.answer());
@@ -99,7 +100,7 @@ class LinearizableModel final : public Model {
     if (answers_truth(call))
       return reply.text == "1" ? "true" : reply.text == "0" ? "false" : reply.describe();
     if (call.function != row().reader) return "ok";
-    return reply.type == '_' && is(kv_model()) ? "" : Model::redis_answer(call, reply);
+    return reply.type == '_' && is(kv_model()) ? "" : ClusterModel::redis_answer(call, reply);
   }
 
   bool has_more_to_read(const ClientCall& read) const override {
@@ -122,7 +123,7 @@ class LinearizableModel final : public Model {
 
   // An answer that finds nothing to do is no sign of trouble, and no proof of work.
   void count_checks(const ClientCall& call, AttemptsByName& checks) const override {
-    Model::count_checks(call, checks);
+    ClusterModel::count_checks(call, checks);
     if ((answers_truth(call) || call.function == "dequeue") && call.result != "false" &&
         call.result != "nil")
       count_check(checks[fmt::format("requests '{}' that succeed", call.function)],
@@ -155,7 +156,7 @@ class LinearizableModel final : public Model {
 
 }  // namespace
 
-std::unique_ptr<Model> make_linearizable(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_linearizable(const ModelOptions& options) {
   return std::make_unique<LinearizableModel>(options);
 }
 

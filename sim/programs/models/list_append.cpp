@@ -107,13 +107,13 @@ TransactionHistory transactions_of(const CallHistory& calls) {
   return history;
 }
 
-class ListAppendModel final : public Model {
+class ListAppendModel final : public ClusterModel {
  public:
   explicit ListAppendModel(const ModelOptions& chosen)
-      : Model(chosen, {.oracles = {Oracle::kIsolation},
-                       .weighs_reads = true,
-                       .spans_keys = true,
-                       .has_isolation = true}) {}
+      : ClusterModel(chosen, {.oracles = {Oracle::kIsolation},
+                              .weighs_reads = true,
+                              .spans_keys = true,
+                              .has_isolation = true}) {}
 
   FieldError error() const override {
     if (options().operations.empty()) return {};
@@ -136,11 +136,11 @@ class ListAppendModel final : public Model {
           step.item->find(final_request_from("{unique}", "").text) == std::string::npos)
         return "the item of each append must be {unique}";
     }
-    return Model::template_error(sample);
+    return ClusterModel::template_error(sample);
   }
 
   ClientCall call_for(const ClientOperation& operation) const override {
-    ClientCall call = Model::call_for(operation);
+    ClientCall call = ClusterModel::call_for(operation);
     call.request = operation.request();
     return call;
   }
@@ -184,7 +184,8 @@ class ListAppendModel final : public Model {
   std::string redis_answer(const ClientCall& call, const RespReply& reply) const override {
     std::string lists;
     for (const RespReply& item : reply.items) {
-      if (item.type == '*') add_to_list(lists, " ", "[" + Model::redis_answer(call, item) + "]");
+      if (item.type == '*')
+        add_to_list(lists, " ", "[" + ClusterModel::redis_answer(call, item) + "]");
     }
     return reply.type != '*' ? reply.describe() : lists.empty() ? "ok" : lists;
   }
@@ -236,7 +237,7 @@ class ListAppendModel final : public Model {
 
 }  // namespace
 
-std::unique_ptr<Model> make_list_append(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_list_append(const ModelOptions& options) {
   return std::make_unique<ListAppendModel>(options);
 }
 

@@ -9,13 +9,13 @@
 namespace tally::sim {
 namespace {
 
-class LogModel final : public Model {
+class LogModel final : public ClusterModel {
  public:
-  explicit LogModel(const ModelOptions& chosen) : Model(chosen, {{Oracle::kLog}}) {}
+  explicit LogModel(const ModelOptions& chosen) : ClusterModel(chosen, {{Oracle::kLog}}) {}
 
   FieldError error() const override {
     return options().clients == ModelOptions::Clients::kFree ? free_clients_error()
-                                                             : Model::error();
+                                                             : ClusterModel::error();
   }
 
   std::optional<std::string> expected_instead(const ClientCall& call, const std::string& answer,
@@ -26,7 +26,7 @@ class LogModel final : public Model {
   }
 
   JepsenForm jepsen_form(const ClientCall& call) const override {
-    JepsenForm form = Model::jepsen_form(call);
+    JepsenForm form = ClusterModel::jepsen_form(call);
     if (call.is_answered() && only_reads(call)) form.ended = list_in(call.answer());
     return form;
   }
@@ -52,7 +52,7 @@ class LogModel final : public Model {
 }  // namespace
 
 // The client of a log need not know watches.
-std::unique_ptr<Model> make_log(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_log(const ModelOptions& options) {
   const auto is_watch = [](const RequestTemplate& one) { return one.text.starts_with("watch "); };
   if (options.operations.contains("watch") || std::ranges::any_of(options.requests, is_watch))
     return make_followed_log(options);

@@ -13,17 +13,17 @@
 
 namespace tally::sim {
 
-std::set<std::string> Model::operations() const {
+std::set<std::string> ClusterModel::operations() const {
   if (!options_.operations.empty()) return options_.operations;
   std::set<std::string> all = row().commands;
   all.insert(row().reader);
   return all;
 }
 
-FieldError Model::error() const { return operations_error({row().reader}, row().commands); }
+FieldError ClusterModel::error() const { return operations_error({row().reader}, row().commands); }
 
-FieldError Model::operations_error(const std::set<std::string>& needed,
-                                   std::set<std::string> others) const {
+FieldError ClusterModel::operations_error(const std::set<std::string>& needed,
+                                          std::set<std::string> others) const {
   const std::set<std::string>& chosen = options_.operations;
   for (const std::string& one : needed) others.erase(one);
   const auto exists = [&](const std::string& one) {
@@ -38,16 +38,17 @@ FieldError Model::operations_error(const std::set<std::string>& needed,
                       others.empty() ? "" : choice, fmt::join(others, ", "))};
 }
 
-FieldError Model::free_clients_error() const {
+FieldError ClusterModel::free_clients_error() const {
   return {"clients.free",
           "watches, logs and eventual consistency need clients that answer requests"};
 }
 
-Requests Model::requests() const {
+Requests ClusterModel::requests() const {
   return requests_from({{row().plain_command}, {row().reader + " {key}", 1, /*is_read=*/true}});
 }
 
-Requests Model::requests_from(std::vector<RequestTemplate> usual, TemplateStyle style) const {
+Requests ClusterModel::requests_from(std::vector<RequestTemplate> usual,
+                                     TemplateStyle style) const {
   if (!options_.requests.empty()) {
     usual = options_.requests;
     style = {.needs_overlaps = style.needs_overlaps};
@@ -61,16 +62,16 @@ Requests Model::requests_from(std::vector<RequestTemplate> usual, TemplateStyle 
   return template_requests(std::move(usual), error_in, style);
 }
 
-bool Model::takes_new_keys() const {
+bool ClusterModel::takes_new_keys() const {
   return !traits_.oracles.empty() && options_.clients != ModelOptions::Clients::kFree &&
          options_.requests.empty() && !options_.key_count;
 }
 
-BulkRequests Model::bulk_requests() const {
+BulkRequests ClusterModel::bulk_requests() const {
   return {operations().contains(first_word_of(row().plain_command)) ? row().plain_command : ""};
 }
 
-std::string Model::request_error(const std::string& line) const {
+std::string ClusterModel::request_error(const std::string& line) const {
   const Call call = decode_call(line).value_or(Call());
   const std::string command = first_word_of(row().plain_command);
   if (call.function == row().reader && call.arguments.empty()) return {};
@@ -84,7 +85,7 @@ std::string Model::request_error(const std::string& line) const {
                      needs_number ? "NUMBER" : "WORD");
 }
 
-ClientCall Model::call_for(const ClientOperation& operation) const {
+ClientCall ClusterModel::call_for(const ClientOperation& operation) const {
   Call call = decode_call(operation.request()).value_or(Call());
   if (operation.has_counter()) {
     call = {.key = operation.counter(), .function = operation.get() ? "get" : "add"};
@@ -93,17 +94,17 @@ ClientCall Model::call_for(const ClientOperation& operation) const {
   return {call, {}, encode_call(call), operation.get()};
 }
 
-bool Model::has_values(const ClientCall& call) const {
+bool ClusterModel::has_values(const ClientCall& call) const {
   return row().has_values() && !only_reads(call) && call.function != "compact";
 }
 
-bool Model::has_written(const ClientCall& call) const {
+bool ClusterModel::has_written(const ClientCall& call) const {
   if (traits_.oracles.empty() || !call.is_answered() || only_reads(call)) return false;
   return call.result != "false" && call.result != "nil" && call.function != "compact" &&
          call.function != "delete";
 }
 
-std::string Model::kind_of(std::string_view request) const {
+std::string ClusterModel::kind_of(std::string_view request) const {
   const auto varies = [&](const RequestTemplate& one) {
     return first_word_of(one.text) != first_word_of(final_request_from(one.text, "k0").text);
   };
@@ -113,7 +114,7 @@ std::string Model::kind_of(std::string_view request) const {
   return printable(word);
 }
 
-JepsenForm Model::jepsen_form(const ClientCall& call) const {
+JepsenForm ClusterModel::jepsen_form(const ClientCall& call) const {
   std::string_view rest = without_first_word(call.request);
   std::string key = call.key;
   if (!key.empty() && !rest.empty()) {
@@ -124,24 +125,24 @@ JepsenForm Model::jepsen_form(const ClientCall& call) const {
   return {key, value_in(rest), value_in(has_value ? call.answer() : rest)};
 }
 
-std::vector<RedisCommand> Model::redis_commands(const ClientCall& call) const {
+std::vector<RedisCommand> ClusterModel::redis_commands(const ClientCall& call) const {
   return {words_in(call.request)};
 }
 
-std::string Model::redis_answer(const ClientCall& call, const RespReply& reply) const {
+std::string ClusterModel::redis_answer(const ClientCall& call, const RespReply& reply) const {
   if (reply.type != '*') return reply.type == '_' ? "nil" : reply.text;
   std::string words;
   for (const RespReply& item : reply.items)
-    add_to_list(words, " ", Model::redis_answer(call, item));
+    add_to_list(words, " ", ClusterModel::redis_answer(call, item));
   return words;
 }
 
-FinalParts Model::final_requests(const Healed& healed) const {
+FinalParts ClusterModel::final_requests(const Healed& healed) const {
   return {[&] { return make_final_reads(*this, healed); },
           [&] { return make_final_command(healed); }};
 }
 
-std::deque<ClientOperation> Model::final_reads(const CallHistory& history) const {
+std::deque<ClientOperation> ClusterModel::final_reads(const CallHistory& history) const {
   std::set<std::string> keys;
   for (const ClientCall& call : history) {
     if (!only_reads(call)) keys.insert(call.key);
@@ -155,7 +156,7 @@ std::deque<ClientOperation> Model::final_reads(const CallHistory& history) const
   return reads;
 }
 
-void Model::count_checks(const ClientCall& call, AttemptsByName& checks) const {
+void ClusterModel::count_checks(const ClientCall& call, AttemptsByName& checks) const {
   count_check(checks[kAcknowledgedWrites], call.is_answered() && !only_reads(call));
 }
 

@@ -1,5 +1,5 @@
-// A Model says what clients ask, which answers can be, what is asked after healing, and what is
-// wrong with a history. It knows nothing of processes. A new one is a class in a file of this
+// A ClusterModel says what clients ask, which answers can be, what is asked after healing, and what
+// is wrong with a history. It knows nothing of processes. A new one is a class in a file of this
 // folder, and a row in model_rows.cpp.
 #pragma once
 
@@ -22,13 +22,13 @@
 
 namespace tally::sim {
 
-class Model;
+class ClusterModel;
 struct ModelOptions;
 
 // What a cluster file can name as its `model`.
 struct ModelRow {
   std::string name;
-  std::unique_ptr<Model> (*make)(const ModelOptions&);
+  std::unique_ptr<ClusterModel> (*make)(const ModelOptions&);
   std::string reader = {};              // the function that shows the state of a key
   std::set<std::string> commands = {};  // all others
   // As a template, a command that writes without any condition, or "".
@@ -98,7 +98,7 @@ inline constexpr const char* kAcknowledgedWrites = "acknowledged writes";  // a 
 using RedisCommand = std::vector<std::string>;
 
 // The defaults are for requests of the form FUNCTION KEY ARGUMENT...
-class Model {
+class ClusterModel {
  public:
   struct Traits {
     std::vector<Oracle> oracles = {};  // of its findings
@@ -109,7 +109,7 @@ class Model {
     bool explains_stalls = false;      // a finding is the likely cause if the final requests fail
   };
 
-  virtual ~Model() = default;
+  virtual ~ClusterModel() = default;
   const ModelOptions& options() const { return options_; }
   const ModelRow& row() const { return *options_.row; }
   const Traits& traits() const { return traits_; }
@@ -174,7 +174,7 @@ class Model {
   virtual void count_checks(const ClientCall& call, AttemptsByName& checks) const;
 
  protected:
-  Model(ModelOptions options, Traits traits)
+  ClusterModel(ModelOptions options, Traits traits)
       : options_(std::move(options)), traits_(std::move(traits)) {}
 
   // The file's `operations`, or else the reader and all commands.
@@ -190,7 +190,7 @@ class Model {
   const Traits traits_;
 };
 
-std::unique_ptr<Model> make_model(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_model(const ModelOptions& options);
 
 void report_checked(const Checked& checked, Findings& findings);
 inline void count_check(Attempts& attempts, bool is_there) {

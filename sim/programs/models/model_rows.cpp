@@ -6,13 +6,13 @@
 namespace tally::sim {
 
 // Each is in the file of its name.
-std::unique_ptr<Model> make_counter(const ModelOptions& options);
-std::unique_ptr<Model> make_eventual(const ModelOptions& options);
-std::unique_ptr<Model> make_linearizable(const ModelOptions& options);
-std::unique_ptr<Model> make_list_append(const ModelOptions& options);
-std::unique_ptr<Model> make_log(const ModelOptions& options);
-std::unique_ptr<Model> make_own_rules(const ModelOptions& options);
-std::unique_ptr<Model> make_watch(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_counter(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_eventual(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_linearizable(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_list_append(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_log(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_own_rules(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_watch(const ModelOptions& options);
 
 std::span<const ModelRow> model_rows() {
   static const ModelRow kRows[] = {
@@ -35,7 +35,7 @@ std::span<const ModelRow> model_rows() {
   return kRows;
 }
 
-std::unique_ptr<Model> make_model(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_model(const ModelOptions& options) {
   return (options.is_eventual ? make_eventual : options.row->make)(options);
 }
 

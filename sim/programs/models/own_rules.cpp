@@ -11,9 +11,9 @@ namespace tally::sim {
 namespace {
 
 // The model "none": any line is a request, and any line an answer.
-class OwnRulesModel final : public Model {
+class OwnRulesModel final : public ClusterModel {
  public:
-  explicit OwnRulesModel(const ModelOptions& chosen) : Model(chosen, {}) {}
+  explicit OwnRulesModel(const ModelOptions& chosen) : ClusterModel(chosen, {}) {}
 
   FieldError error() const override {
     if (options().clients == ModelOptions::Clients::kFree || !options().requests.empty()) return {};
@@ -22,7 +22,7 @@ class OwnRulesModel final : public Model {
 
   std::string request_error(const std::string& /*line*/) const override { return {}; }
   ClientCall call_for(const ClientOperation& operation) const override {
-    ClientCall call = Model::call_for(operation);
+    ClientCall call = ClusterModel::call_for(operation);
     call.request = operation.request();
     return call;
   }
@@ -36,7 +36,7 @@ class OwnRulesModel final : public Model {
   JepsenForm jepsen_form(const ClientCall& call) const override {
     ClientCall without_key = call;
     without_key.key.clear();
-    return Model::jepsen_form(without_key);
+    return ClusterModel::jepsen_form(without_key);
   }
 
   std::deque<ClientOperation> final_reads(const CallHistory& /*history*/) const override {
@@ -51,7 +51,7 @@ class OwnRulesModel final : public Model {
 
 }  // namespace
 
-std::unique_ptr<Model> make_own_rules(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_own_rules(const ModelOptions& options) {
   return std::make_unique<OwnRulesModel>(options);
 }
 

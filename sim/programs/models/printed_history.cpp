@@ -52,7 +52,7 @@ CallHistory printed_calls(const JepsenHistory& read) {
   return calls;
 }
 
-AttemptsByName printed_checks(const Model& model, const JepsenHistory& read,
+AttemptsByName printed_checks(const ClusterModel& model, const JepsenHistory& read,
                               const CallHistory& calls) {
   AttemptsByName checks = {{kAcknowledgedWrites, {}}, {"answers that show a state", {}}};
   for (size_t index = 0; index < calls.size(); ++index) {
@@ -84,7 +84,7 @@ void PrintedHistory::add(VirtualTime at, std::string_view line) {
   times_.push_back(at);
 }
 
-PrintedHistory::Reading PrintedHistory::check(const Model& model, VirtualTime healed_at,
+PrintedHistory::Reading PrintedHistory::check(const ClusterModel& model, VirtualTime healed_at,
                                               const Circumstances& circumstances) const {
   const ModelOptions& options = model.options();
   const JepsenHistory read = printed_operations(text_, options.row->name);

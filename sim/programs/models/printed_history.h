@@ -20,7 +20,7 @@ class PrintedHistory {
   void add(VirtualTime at, std::string_view line);
   const std::string& text() const { return text_; }
   // The checkers go by the times in the text.
-  Reading check(const Model& model, VirtualTime healed_at,
+  Reading check(const ClusterModel& model, VirtualTime healed_at,
                 const Circumstances& circumstances) const;
 
  private:

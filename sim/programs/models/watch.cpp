@@ -10,11 +10,11 @@
 namespace tally::sim {
 namespace {
 
-class WatchModel final : public Model {
+class WatchModel final : public ClusterModel {
  public:
   WatchModel(const ModelOptions& chosen, Streams streams, std::vector<Oracle> oracles)
-      : Model(chosen,
-              {.oracles = std::move(oracles), .weighs_reads = true, .explains_stalls = true}),
+      : ClusterModel(
+            chosen, {.oracles = std::move(oracles), .weighs_reads = true, .explains_stalls = true}),
         streams_(streams) {}
 
   FieldError error() const override {
@@ -51,7 +51,7 @@ class WatchModel final : public Model {
             operation.get()};
   }
   bool only_reads(const ClientCall& call) const override {
-    return Model::only_reads(call) || is_of_watch(call);
+    return ClusterModel::only_reads(call) || is_of_watch(call);
   }
   void on_send(size_t session, uint64_t end_count, ClientCall& call) override {
     watches_.prepare(session, end_count, call);
@@ -69,7 +69,7 @@ class WatchModel final : public Model {
   }
 
   JepsenForm jepsen_form(const ClientCall& call) const override {
-    JepsenForm form = Model::jepsen_form(call);
+    JepsenForm form = ClusterModel::jepsen_form(call);
     if (call.is_answered() && call.answer() != "ok" &&
         (is_of_watch(call) || call.function == "read"))
       form.ended = list_in(call.answer());
@@ -105,7 +105,7 @@ class WatchModel final : public Model {
   }
 
   void count_checks(const ClientCall& call, AttemptsByName& checks) const override {
-    Model::count_checks(call, checks);
+    ClusterModel::count_checks(call, checks);
     if (call.function == "poll")
       count_check(checks["polls with events"], !answer_of(streams_, call).events.empty());
     // Broken watches are seldom polled, so the row above may have too few attempts to be judged.
@@ -122,11 +122,11 @@ class WatchModel final : public Model {
 
 }  // namespace
 
-std::unique_ptr<Model> make_watch(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_watch(const ModelOptions& options) {
   return std::make_unique<WatchModel>(options, Streams::kStore, std::vector{Oracle::kWatch});
 }
 
-std::unique_ptr<Model> make_followed_log(const ModelOptions& options) {
+std::unique_ptr<ClusterModel> make_followed_log(const ModelOptions& options) {
   return std::make_unique<WatchModel>(options, Streams::kLogs,
                                       std::vector{Oracle::kLog, Oracle::kWatch});
 }

@@ -95,7 +95,7 @@ class Watches {
 std::string watch_request(const std::string& stream, const std::string& revision);
 
 // The model "log", if its clients are also its consumers (watch.cpp).
-std::unique_ptr<Model> make_followed_log(const ModelOptions& options);
+std::unique_ptr<ClusterModel> make_followed_log(const ModelOptions& options);
 
 // Polls each open watch until it has the newest change. With `resumes`, also those that have ended,
 // and then the last client watches all that is left of each stream.

@@ -16,7 +16,7 @@ namespace {
 
 class FlawedStore {
  public:
-  FlawedStore(const Model& model, uint64_t seed, std::set<Harm> flaws)
+  FlawedStore(const ClusterModel& model, uint64_t seed, std::set<Harm> flaws)
       : model_(model), random_(seed), flaws_(std::move(flaws)) {}
 
   CallHistory run() {
@@ -73,7 +73,7 @@ class FlawedStore {
     history_.push_back(call);
   }
 
-  const Model& model_;
+  const ClusterModel& model_;
   uint64_t random_;
   const std::set<Harm> flaws_;
   const std::string read_ = model_.row().reader + " k";

@@ -12,14 +12,15 @@
 
 namespace tally::sim {
 
-inline std::unique_ptr<Model> model_called(const std::string& name, ModelOptions options = {}) {
+inline std::unique_ptr<ClusterModel> model_called(const std::string& name,
+                                                  ModelOptions options = {}) {
   options.row = &*std::ranges::find(model_rows(), name, &ModelRow::name);
   return make_model(options);
 }
 
 // Reads "put k 1 = ok; heal; get k = 1". The Nth step begins at 10 N ms, and takes one. The answers
 // "unknown" and "failed" are those outcomes.
-inline CallHistory history_from(Model& model, const std::string& script) {
+inline CallHistory history_from(ClusterModel& model, const std::string& script) {
   CallHistory history;
   std::istringstream steps(script);
   bool is_healed = false;

@@ -8,7 +8,7 @@ namespace {
 
 // The built-in client's transactions are executed at once.
 bool transactions_fit(const SeedDraw& draw) {
-  const Model& model = *draw.setup.model;
+  const ClusterModel& model = *draw.setup.model;
   return !draw.setup.has_free_clients && !draw.setup.clients.empty() &&
          !draw.given.workload().has_slow_request_us() &&
          (model.traits().has_isolation || (draw.setup.check && !draw.setup.has_judge()));
