@@ -78,7 +78,8 @@ void Replicas::apply_to_reference(const Entry& entry, Oracles& oracles) {
   record.answer = answer_query(machine, record.query, entry.index);
   if (kept_item_bytes_ < kKeptItemBytesMax) {
     record.items = items_of(machine);
-    for (const std::string& item : *record.items) kept_item_bytes_ += sizeof item + item.size();
+    for (const std::string& item : *record.items)
+      kept_item_bytes_ += sizeof(std::string) + item.size();
   }
   records_.push_back(std::move(record));
   check_invariant({"the reference", Version::kCurrent, {entry, answers, reference_}}, oracles);
