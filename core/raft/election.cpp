@@ -42,9 +42,12 @@ void Raft::count_turn(NodeId node) {
 // answer, if only from `candidate`. A node that keeps crashing, or whose entries are lost, would
 // otherwise win one election after the other: it is the first to ask, and has the longest log.
 bool Raft::has_had_its_turn(NodeId candidate) const {
-  // After one slow answer, a candidate's next attempt can be far off. Nobody waits for that.
-  if (role_ == Role::kCandidate && election_deadline_ > now_ + 4 * config_.election_timeout_min)
+  // After one slow answer, a candidate's next attempt can be far off. Of two voters, neither can
+  // serve without the other, so that wait would gain nothing.
+  if (role_ == Role::kCandidate && members().is_one_of_two(config_.id) &&
+      election_deadline_ > now_ + 4 * config_.election_timeout_min) {
     return false;
+  }
   return do_tried_nodes_wait_ && std::ranges::count(tried_nodes_, candidate) > 0 && may_campaign();
 }
 
