@@ -239,9 +239,12 @@ void BackupRun::print_result() const {
                             groups.empty() ? "" : ",", json_string(name), json_string(first.kind()),
                             first.index(), first.record_count(), first.key_count());
     } else {
-      groups += fmt::format("group '{}': {}: {}, keys: {}, up to log entry {}\n", printable(name),
-                            printable(first.kind()), with_commas(first.record_count()),
-                            with_commas(first.key_count()), first.index());
+      // A user's state machine need not count its records.
+      const std::string count =
+          first.record_count() == 0 ? "" : ": " + with_commas(first.record_count());
+      groups += fmt::format("group '{}': {}{}, keys: {}, up to log entry {}\n", printable(name),
+                            printable(first.kind()), count, with_commas(first.key_count()),
+                            first.index());
     }
   }
   if (flags_.json) {

@@ -38,8 +38,10 @@ std::string convert(const Backup::Group& group, const StateMachine& machine,
   ReplicatedState state = loader.take_state();
   if (state.applied_index() != group.last.index) return "its snapshot ends at another entry";
   state.forget_members();
-  summary = fmt::format("{}={} keys={} index={}", machine.name(), state.machine().record_count(),
-                        state.key_count(), group.last.index.value());
+  const uint64_t count = state.machine().record_count();
+  summary = fmt::format("{}{} keys={} index={}", machine.name(),
+                        count == 0 ? "" : fmt::format("={}", count), state.key_count(),
+                        group.last.index.value());
   restored.last = group.last;
   restored.has_versions = group.kind == Records().name();
   SnapshotEncoder encoder(state, NodeConfig().snapshot_piece_bytes);

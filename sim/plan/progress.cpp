@@ -61,8 +61,13 @@ int64_t outage_ms_max(const Params& params, int64_t outsider_count) {
 }
 
 int64_t attempt_us_min(const Params& params) {
+  // A node's greeting lists all members. Each time that it fills the stream costs a round trip.
+  const int64_t greeting_bytes = 100 + 60 * (params.nodes() + params.spares());
+  const int64_t refills =
+      is_server_level(params) ? greeting_bytes / params.tcp().client_buffer_bytes() : 0;
   // The handshake of TLS leaves no time to spare for a name whose first address is dead.
-  return (params.server().tls() > 0 ? 5 : 3) * round_us(params);
+  return (params.server().tls() > 0 ? 5 : 3) * round_us(params) +
+         refills * 2 * params.network().latency_us_max();
 }
 
 bool outlasts_timeouts(const Params& params) { return round_us(params) > patience_us(params); }

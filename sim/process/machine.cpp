@@ -92,15 +92,17 @@ void start_program(Kernel& kernel, int command, const ProgramStart& start) {
       if (variable.starts_with("HOME=")) set_home_directory(kernel, variable.substr(5));
     }
   }
-  const std::shared_ptr<Process> process = kernel.add_process({});
+  const std::optional<Container>& container = kernel.options.container;
+  const bool is_init = command == 0 && container && !container->has_init;
+  const std::shared_ptr<Process> process = kernel.add_process({}, is_init);
   process->command = command;
   if (start.image) {
     const Account& account = start.account ? *start.account : start.image->account;
     process->user = {Ids(account.ids.user), Ids(account.ids.group), account.groups};
   }
   (command == 0 ? kernel.program.first_pid : kernel.commands.at(command).first_pid) = process->pid;
-  // It leads no group, so that it may call setsid().
-  process->group = process->session = command == 0 ? 99 : 98;
+  // Any but process 1 leads no group, so that it may call setsid().
+  process->group = process->session = is_init ? kInitPid : command == 0 ? 99 : 98;
   process->directory = kernel.files.existing(kernel.files.root(), start.directory);
   const auto input =
       std::make_shared<Queue>(Queue{.writer_count = command == 0 ? 1 : 0, .had_writer = true});
@@ -203,6 +205,7 @@ int Machine::start_command(const ProgramStart& start, CommandReader on_line) {
   CHECK(!start.arguments.empty());
   const int number = ++kernel_->command_count;
   os::Command& command = kernel_->commands[number] = {std::move(on_line)};
+  command.leaves_children = start.leaves_children;
   try {
     if (kernel_->breakdown.text.empty()) os::start_program(*kernel_, number, start);
   } catch (const os::Errno& error) {
@@ -265,8 +268,11 @@ void Machine::kill() {
 void Machine::send_signal(int signal) {
   kernel_->program.stop_signal = signal;
   for (const auto& [pid, process] : kernel_->processes()) {
-    if (process->parent != 1 || process->command != 0) continue;
-    os::queue_signal(*kernel_, *process, nullptr, os::signal_info(signal, SI_USER, 1));
+    const bool is_meant = kernel_->options.container ? pid == kernel_->program.first_pid
+                                                     : process->parent == os::kNoParent;
+    if (!is_meant || process->command != 0) continue;
+    os::queue_signal(*kernel_, *process, nullptr,
+                     os::signal_info(signal, SI_USER, kernel_->parent_id(*process)));
   }
 }
 
@@ -281,6 +287,7 @@ std::vector<Deeds> Machine::deeds() const {
 }
 
 bool Machine::is_running() const { return kernel_->has_program(); }
+bool Machine::has_thread(int tid) const { return kernel_->find_thread(tid) != nullptr; }
 bool Machine::has_fixed_port() const { return kernel_->sockets->has_fixed_port(); }
 std::optional<ProgramExit> Machine::exit() const { return kernel_->program.exit; }
 
@@ -388,6 +395,7 @@ const std::map<std::string, uint64_t>& Machine::lacks() const { return kernel_->
 const std::map<std::string, uint64_t>& Machine::refusals() const {
   return kernel_->refusals.counts();
 }
+const std::map<std::string, bool>& Machine::made_up() const { return kernel_->made_up; }
 bool Machine::does_without(const std::string& what) const {
   return kernel_->refusals.does_without(what);
 }

@@ -73,6 +73,7 @@ class Machine {
   // True while a process of the program exists. If the started program exits with 0, its children
   // run on, as a daemon does. Any other end of it ends them too.
   bool is_running() const;
+  bool has_thread(int tid) const;
   // True if a socket has a port whose number its program has chosen.
   bool has_fixed_port() const;
   // How the program, or else the last process of the daemon, has ended. Not set by kill().
@@ -163,6 +164,9 @@ class Machine {
   // The same for what some real machines lack too, such as io_uring. Most programs do without.
   // The program and each command count apart, and this has the highest of these counts.
   const std::map<std::string, uint64_t>& refusals() const;
+  // What programs have asked for, and got a stand-in, such as "the use of memory". Each is false
+  // if only libraries may have asked for it, as they do in any program.
+  const std::map<std::string, bool>& made_up() const;
   // Those of the program whose error, such as "Operation not supported", the text quotes.
   std::vector<std::string> refusals_quoted_in(std::string_view text) const;
   // True if the program was refused this, and has gone on.

@@ -1,5 +1,5 @@
 // The threads of Go and Java say little about their programs. But both print their own stacks at
-// SIGQUIT, which a copy of the machine gets. Python's faulthandler does so at SIGABRT.
+// SIGQUIT, which a copy of the machine gets. Python does so in Py_FatalError().
 #include "sim/process/runtime_stacks.h"
 
 #include <sys/wait.h>
@@ -14,7 +14,7 @@ namespace tally::sim {
 namespace os {
 namespace {
 
-std::string output_after(Kernel& kernel, const std::function<void()>& send_signal) {
+std::string output_after(Kernel& kernel, int pid, const std::function<void()>& send_signal) {
   const RealFd output = RealFd::in_memory();
   std::string problem;
   const int child = fork_with_machines(problem);
@@ -27,16 +27,17 @@ std::string output_after(Kernel& kernel, const std::function<void()>& send_signa
   MachineOptions& options = kernel.options;
   options.on_remark = options.on_call = nullptr;
   options.on_step = nullptr;
-  options.on_text = nullptr;
+  options.on_line = nullptr;
   options.on_death = nullptr;
   options.on_hold = [](const auto&...) {};
   options.on_last_turn = nullptr;
   kernel.holds.end_at_calls();
-  options.on_line = [&](int, std::string_view line, const OutputWrites&) {
-    dprintf(output.get(), "%.*s\n", static_cast<int>(line.size()), line.data());
+  options.on_text = [&](const TextUse& use) {
+    if (use.kind == TextUse::Kind::kPrint && use.pid == pid)
+      dprintf(output.get(), "%.*s", static_cast<int>(use.bytes.size()), use.bytes.data());
   };
-  send_signal();
   try {
+    send_signal();
     for (const int64_t end_ns = std::max(kernel.now_ns(), kernel.holds.held_until_ns()) + kSecondNs;
          kernel.now_ns() < end_ns;) {
       const int64_t next_ns = kernel.scheduler.run(end_ns);
@@ -53,16 +54,24 @@ std::string text_between(const std::string& text, size_t before, const char* end
   return std::string(rest.substr(0, rest.find_first_of(ends)));
 }
 
-std::vector<Stack> python_stacks(Kernel& kernel, int tid, bool wants_all) {
-  std::istringstream lines(output_after(kernel, [&] {
-    for (const auto& one : kernel.threads()) {
-      one->is_stalled = one->tid != tid;
-      kernel.queues.note_change(*one);
-    }
-    Thread& thread = *kernel.find_thread(tid);
-    thread.busy_until_ns = 0;
-    queue_signal(kernel, *thread.process, &thread, signal_info(SIGABRT, SI_USER, 1));
-  }));
+// Lets the thread call a function without arguments, as if that were the handler of a signal.
+void call_in(Kernel& kernel, Thread& thread, uint64_t function) {
+  for (const auto& one : kernel.threads()) {
+    one->is_stalled = one.get() != &thread;
+    if (one->task) kernel.queues.note_change(*one);
+  }
+  thread.busy_until_ns = 0;
+  thread.mask = ~signal_bit(SIGABRT);
+  if (thread.wait) thread.wait->signal_result = -EINTR;
+  thread.process->actions[SIGABRT] = {function, 0, 0, 0};
+  queue_signal(kernel, *thread.process, &thread, signal_info(SIGABRT, SI_USER, 0));
+  if (deliver_signal(kernel, thread) && thread.task) thread.task->registers.rdi = 0;
+}
+
+std::vector<Stack> python_stacks(Kernel& kernel, int tid, uint64_t fatal_error, bool wants_all) {
+  Thread& thread = *kernel.find_thread(tid);
+  std::istringstream lines(
+      output_after(kernel, thread.process->pid, [&] { call_in(kernel, thread, fatal_error); }));
   std::vector<Stack> all;
   bool is_wanted = false;
   for (std::string line; std::getline(lines, line);) {
@@ -87,12 +96,13 @@ std::vector<Stack> python_stacks(Kernel& kernel, int tid, bool wants_all) {
 std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wants_all) {
   const auto is_go = [](const Module& one) { return one.binary->go() != nullptr; };
   const auto is_jvm = [](const Module& one) { return one.binary->name() == "libjvm.so"; };
-  const auto is_python = [](const Module& one) {
-    return one.binary->name().starts_with("python") || one.binary->name().starts_with("libpython");
-  };
   const std::vector<Module> modules = modules_of(kernel, *thread.task);
-  if (kernel.policies().asks_python_for_stacks && std::ranges::any_of(modules, is_python))
-    return python_stacks(kernel, thread.tid, wants_all);
+  for (const Module& one : modules) {
+    const std::string& name = one.binary->name();
+    if (!kernel.policies().asks_python_for_stacks || name.find("python") == name.npos) continue;
+    if (const uint64_t address = one.binary->exported("Py_FatalError"))
+      return python_stacks(kernel, thread.tid, one.bias + address, wants_all);
+  }
   const bool is_java = std::ranges::any_of(modules, is_jvm);
   if (!is_java && !(wants_all && std::ranges::any_of(modules, is_go))) return {};
   // A JVM gets a head start for its own threads, or a test could end before it has answered.
@@ -102,9 +112,10 @@ std::vector<Stack> runtime_stacks(Kernel& kernel, const Thread& thread, bool wan
       one->busy_until_ns = kernel.now_ns() + 1'000'000;
       kernel.queues.note_change(*one);
     }
-    queue_signal(kernel, *thread.process, nullptr, signal_info(SIGQUIT, SI_USER, 1));
+    queue_signal(kernel, *thread.process, nullptr, signal_info(SIGQUIT, SI_USER, 0));
   };
-  return printed_stacks(output_after(kernel, quit), wants_all ? 0 : thread.tid);
+  return printed_stacks(output_after(kernel, thread.process->pid, quit),
+                        wants_all ? 0 : thread.tid);
 }
 
 }  // namespace os

@@ -357,6 +357,7 @@ void ProcessCluster::finish(Digest& /*digest*/) {
   if (nodes_.test != nullptr) {
     const Machine& machine = nodes_.test->program().machine();
     result.test = nodes_.test->result();
+    result.test->node = nodes_.test->number();
     result.test->passes = machine.passes();
     result.test->spins = machine.spins();
   }

@@ -73,6 +73,7 @@ class ProcessCluster final : public Cluster {
   bool is_complete() const;
   bool is_test_over() const { return nodes_.test != nullptr && nodes_.test->is_judged(); }
   bool waits_for(const ProcessHost& node) const;
+  bool extend_for_restarts();
   void on_deadline();
   FailureText complaints() const;
   VirtualTime settled_at() const;
@@ -117,6 +118,7 @@ class ProcessCluster final : public Cluster {
   Phase phase_ = Phase::kPrepare;
   VirtualTime entered_at_{};
   VirtualTime deadline_{};             // of the phase
+  Duration restart_allowance_{0};      // by which extend_for_restarts() has moved the deadline
   bool awaits_health_checks_ = false;  // the first ones after the deadline
   VirtualTime healed_at_{};
   std::optional<Program> setup_machine_;

@@ -363,11 +363,27 @@ void ProcessCluster::heal() {
       {programs_.now(), {Who::kPhase}, "healing: all faults are over, and all nodes run"});
 }
 
+// A service may have made its last attempt before those that it needs were back. Docker's pause is
+// not its fault, so it gets one more start, and all its time for that.
+bool ProcessCluster::extend_for_restarts() {
+  if (restart_allowance_ > Duration(0)) return false;
+  for (const auto& [number, service] : nodes_.services) {
+    if (waits_for(*service))
+      restart_allowance_ = std::max(restart_allowance_, service->next_pause());
+  }
+  if (restart_allowance_ == Duration(0)) return false;
+  restart_allowance_ += programs_.setup.recovers_within;
+  deadline_ += restart_allowance_;
+  run_.hosts.queue.push(deadline_, EventKind::kPhase, 0);
+  return true;
+}
+
 void ProcessCluster::on_deadline() {
   const bool has_own_end = phase_ == Phase::kClients || phase_ >= Phase::kTurn;
   if (programs_.now() < deadline_ || has_own_end || is_complete()) return;
   if (phase_ == Phase::kTest) return enter(Phase::kActions);
   if (phase_ == Phase::kActions) return enter(Phase::kRejoin);
+  if (phase_ == Phase::kRejoin && extend_for_restarts()) return;
   // The time is that of the services, and their health checks may notice later.
   awaits_health_checks_ = std::ranges::any_of(nodes_.services, [&](const auto& one) {
     return !setup_ && one.second->awaits_health_check(deadline_);
@@ -393,8 +409,10 @@ void ProcessCluster::on_deadline() {
   if (phase_ == Phase::kRejoin) {
     finding.rule = "a healed node does not work again";
     finding.message = fmt::format(
-        "{} ms (recovers_within_ms{}) after the last fault, ", (deadline_ - entered_at_) / ms(1),
-        deadline_ - entered_at_ > setup.recovers_within ? " and start_period" : "");
+        "{} ms (recovers_within_ms{}{}) after the last fault, ", (deadline_ - entered_at_) / ms(1),
+        deadline_ - entered_at_ > setup.recovers_within + restart_allowance_ ? " and start_period"
+                                                                             : "",
+        restart_allowance_ > Duration(0) ? ", and one more restart" : "");
   } else {
     const bool has_faults = run_.faults.has_begun();
     finding.oracle = has_faults ? Oracle::kLiveness : Oracle::kSetup;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/check.h"
 #include "core/draw.h"
 #include "core/text.h"
 #include "sim/plan/streams.h"
@@ -40,6 +41,7 @@ Replicas::Replicas(const Setting& setting)
       twin_(new_state(Version::kCurrent)) {}
 
 const StateMachine& Replicas::machine_of(Version version) const {
+  CHECK(version == Version::kCurrent || setting_.previous != nullptr);
   return version == Version::kPrevious ? *setting_.previous : setting_.machine;
 }
 
@@ -68,6 +70,7 @@ void Replicas::catch_up(Oracles& oracles) {
 }
 
 void Replicas::apply_to_reference(const Entry& entry, Oracles& oracles) {
+  CHECK(entry.index == LogIndex(records_.size() + 1), "the reference skips an entry");
   StateMachine& machine = reference_.machine();
   Record record;
   record.has_expiry = machine.next_expiry() <= entry.log_time;
@@ -107,6 +110,7 @@ void Replicas::restore_twin(Oracles& oracles) {
     ++load_count_;
     twin_ = loader.take_state();
     twin_version_ = version;
+    CHECK(twin_.applied_index() == saved_index_, "the twin has loaded another snapshot");
     while (twin_.applied_index() < last && !oracles.violation())
       apply_to_twin(entry_at(twin_.applied_index() + 1), oracles);
   }
@@ -134,6 +138,7 @@ void Replicas::try_every_snapshot(Oracles& oracles) const {
 
 bool Replicas::agrees(const Copy& copy) const {
   const Entry& entry = copy.applied.entry;
+  CHECK(entry.index.value() <= records_.size(), "{} is ahead of the reference", copy.name);
   const Record& record = record_at(entry.index);
   const StateMachine& machine = copy.applied.state.machine();
   if (!std::ranges::equal(executions_of(entry, copy.applied.answers), record.executions,

@@ -680,7 +680,7 @@ void FaultRunner::set_disk_faults(Host& host) {
 }
 
 void FaultRunner::start_node(Host& host) {
-  if (host.state() != Host::State::kDown) return;
+  if (host.state() != Host::State::kDown || host.is_backing_off()) return;
   if (absence_.kind() == KILL && contains(absent_, host.number())) return;
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     if (keeps_host_down(position, host.number())) return;

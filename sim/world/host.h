@@ -189,6 +189,8 @@ class Host : public tally::Clock, private SimDiskHost {
   virtual bool has_process() const { return has_node(); }
   // How long after a process has ended by itself the next one starts.
   virtual Duration restart_delay() const { return Duration(0); }
+  // Returns true while not even healing or the end of a fault can shorten that time.
+  virtual bool is_backing_off() const { return false; }
   // Says for the trace why the last process has ended by itself.
   virtual std::string exit_text() const { return "stops itself after an error"; }
   const SimDisk& disk() const { return disk_; }

@@ -97,7 +97,7 @@ class Oracles {
   [[gnu::cold]] void violate(Oracle oracle, std::string_view clause, const FailureText& message,
                              std::vector<size_t> operations = {},
                              std::vector<InvolvedRequest> requests = {}, LogIndex entry = {});
-  void replace_violation(Violation other) { violation_ = std::move(other); }
+  void replace_violation(std::optional<Violation> other) { violation_ = std::move(other); }
   // Ends the run with the verdict kUnsupported, even after a violation: the simulator has met a
   // limit of its own. `reason` names the limit. Only the first one is kept.
   void give_up(std::string_view reason);

@@ -110,6 +110,7 @@ struct RunSpec {
 
 // What a node with a test has done in a run.
 struct TestRun {
+  uint32_t node = 0;   // its number
   Duration length{0};  // if it hangs, until its last output
   uint64_t call_count = 0;
   bool has_long_solo = false;  // so long that its seeds should share it (see stages.h)
@@ -117,6 +118,7 @@ struct TestRun {
   bool is_cut_short = false;     // by a crash or a hang, so that later tests have not run
   std::set<std::string> failed;  // fingerprints, also those that a lack may explain
   std::set<std::string> lacks;
+  std::set<std::string> logged;  // see TestReport::logged
   uint64_t skipped_count = 0;
   Passes passes;  // see RunSpec::lists_passes
   // The addresses of atomic instructions at which its threads must yield, or would spin for ever.

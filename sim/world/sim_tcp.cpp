@@ -264,7 +264,12 @@ void SimTcp::end_process(uint32_t machine) {
 
 void SimTcp::power_on(uint32_t machine) {
   machines_[machine].has_power = true;
-  udp_->set_power(machine, true);
+  udp_->set_power(machine, machines_[machine].receives());
+}
+
+void SimTcp::set_interface(uint32_t machine, bool is_there) {
+  machines_[machine].has_interface = is_there;
+  udp_->set_power(machine, machines_[machine].receives());
 }
 
 void SimTcp::power_off(uint32_t machine) {
@@ -382,7 +387,7 @@ void SimTcp::keep_alive(TcpSocket socket) {
   if (is_over) return vanish(socket, TcpStatus::kTimedOut);
   const bool is_answered = can_reach(own.machine, remote.machine) &&
                            can_reach(remote.machine, own.machine) &&
-                           machines_[remote.machine].has_power &&
+                           machines_[remote.machine].receives() &&
                            connection(socket).silence.value_or(Fault::MUTE) == Fault::MUTE;
   if (is_answered && remote.state != End::State::kAbsent) {
     own.heard_at = now;
@@ -470,7 +475,7 @@ void SimTcp::deliver_due(TcpSocket to) {
       continue;
     }
     const bool gets_through = can_reach(sender.machine, own.machine) &&
-                              machines_[own.machine].has_power && !connection(to).silence &&
+                              machines_[own.machine].receives() && !connection(to).silence &&
                               !is_refused_for_now(to, segment) &&
                               !network_.loses_segment(sender.machine, own.machine, segment.bytes);
     const bool is_repeated = segment.was_lost || own.stalled_since || !gets_through;

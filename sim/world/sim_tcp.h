@@ -165,6 +165,9 @@ class SimTcp {
   // The machine forgets all its sockets without telling anybody, and is silent until power_on().
   void power_off(uint32_t machine);
   void power_on(uint32_t machine);
+  // A machine without an interface gets nothing. What it has sent still arrives.
+  void set_interface(uint32_t machine, bool is_there);
+  bool has_interface(uint32_t machine) const { return machines_[machine].has_interface; }
   // Resets all connections that `from` has opened to `to`, as a firewall might. Returns their
   // number.
   size_t reset_connections(uint32_t from, uint32_t to);
@@ -269,7 +272,10 @@ class SimTcp {
   };
 
   struct Machine {
+    bool receives() const { return has_power && has_interface; }
+
     bool has_power = true;
+    bool has_interface = true;
     bool is_out_of_descriptors = false;
     std::vector<TcpSocket> sockets;
     std::map<uint16_t, std::vector<TcpSocket>> listeners;

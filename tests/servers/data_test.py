@@ -149,6 +149,26 @@ class GrowthTest(ToyTest):
         self.python("serve(register)", REGISTER + "survives: CLOCK_JUMP")
         self.assertNotIn("boots anew", str(self.check_sharing("cluster.txtpb", range(32, 36))))
 
+    def test_the_seeds_of_a_boot_read_every_write_of_its_load(self):
+        self.python("""
+            def answer(verb, key, *value):
+                if len(key) == 6 and not value:
+                    print("reads", key)
+                return "nil" if key == "k10077" and not value else register(verb, key, *value)
+            serve(answer)
+        """, REGISTER + "survives: CLOCK_JUMP")
+        load = "--set", "workload.bulk_writes=200"
+        read = set()
+        for seed in range(32, 48, 2):
+            keys = re.findall(r"reads (k\d+)", self.sim(
+                "run", "--cluster", "cluster.txtpb", "--seed", seed, "--trace", "text", *load,
+                "--set", "boot_seed=3", "--set", "faults.first_start=0", codes=(0, 1)))
+            self.assertLess(len(set(keys)), 50)
+            read.update(keys)
+        self.assertEqual(len(read), 200)
+        self.assertIn("lost", self.outcome("", *load))
+        self.assertIn("k10077", self.result["violation"]["message"])
+
     def test_a_load_that_fails_is_no_violation_and_no_work(self):
         self.python('serve(lambda *words: "failed" if len(words[1]) > 3 and words[2:] '
                     'else register(*words))', REGISTER)

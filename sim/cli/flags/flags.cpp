@@ -39,14 +39,18 @@ void add_cluster(CLI::App& command, std::string& path) {
       ->check(with_advice(non_empty_name(), "give the path of a cluster file"));
 }
 
-void add_test_flags(CLI::App& command, std::vector<std::string>& variables) {
+void add_test_flags(CLI::App& command, SubjectChoice& choice) {
   command
-      .add_option("--env", variables,
-                  "In place of --cluster, end the line with '-- COMMAND' to simulate an existing "
-                  "test. It gets PATH and HOME, and this variable. A compose file gets it too. Can "
-                  "be given several times")
+      .add_option(
+          "--env", choice.variables,
+          "In place of --cluster, end the line with '-- COMMAND' to simulate an existing "
+          "test. It gets PATH, HOME and LANG, and this variable. A compose file gets it too. "
+          "Can be given several times")
       ->type_name("NAME[=VALUE]")
       ->allow_extra_args(false);
+  command
+      .add_option("--date", choice.date, "The date on which that test runs (default 2030-01-01)")
+      ->type_name("YYYY-MM-DD");
 }
 
 void add_files(CLI::App& command, RunOptions& options) {
@@ -235,7 +239,7 @@ void add_subject_flags(CLI::App& command, SubjectChoice& choice, RunOptions& opt
   if (level != nullptr && !has_levels(choice.built_in)) level->group("");
   if (choice.open_cluster == nullptr) return;
   add_cluster(command, choice.source.file);
-  add_test_flags(command, choice.variables);
+  add_test_flags(command, choice);
   if (has_files) add_files(command, options);
   if (!has_calls) return;
   command.add_flag("--calls", options.traces_calls,

@@ -40,8 +40,9 @@ std::string take_test_command(std::span<char*> words, SubjectChoice& choice) {
   std::error_code error;
   command.set_directory(std::filesystem::current_path(error));
   if (error) return "cannot find the current directory: " + error.message();
-  // Programs and packages are found through these, so a capsule has their values.
-  for (const char* name : {"PATH", "HOME"}) {
+  if (!choice.date.empty()) command.set_date(choice.date);
+  // Programs, packages and the encoding of text are found through these, so a capsule has them.
+  for (const char* name : {"PATH", "HOME", "LANG"}) {
     if (const char* value = std::getenv(name))
       command.add_environment(fmt::format("{}={}", name, value));
   }
@@ -67,6 +68,8 @@ std::optional<int> parse_with_test_command(CLI::App& app, int argc, char** argv,
   std::string error;
   if (end < words.size()) {
     error = take_test_command(words.subspan(end + 1), choice);
+  } else if (!choice.date.empty()) {
+    error = "--date needs a command after --; a cluster file has the field `date`";
   } else if (!choice.source.file.empty()) {
     for (const std::string& variable : choice.variables)
       choice.source.compose.add_environment(variable);

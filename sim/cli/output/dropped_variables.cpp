@@ -13,12 +13,11 @@
 namespace tally::tools {
 namespace {
 
-// Every shell has these, and no suite has a switch among them. The simulator sets some itself.
+// Every shell has these, and no suite has a switch among them.
 bool is_usual(std::string_view name) {
-  constexpr std::string_view kNames[] = {"_",      "COLORTERM", "EDITOR",    "HOME", "HOSTNAME",
-                                         "LANG",   "LOGNAME",   "LS_COLORS", "MAIL", "NO_COLOR",
-                                         "OLDPWD", "PAGER",     "PATH",      "PWD",  "SHELL",
-                                         "SHLVL",  "TERM",      "USER"};
+  constexpr std::string_view kNames[] = {
+      "_",      "COLORTERM", "EDITOR", "HOME", "HOSTNAME", "LANG",  "LOGNAME", "LS_COLORS", "MAIL",
+      "OLDPWD", "PAGER",     "PATH",   "PWD",  "SHELL",    "SHLVL", "TERM",    "USER"};
   constexpr std::string_view kBeginnings[] = {"BASH_FUNC_", "LC_", "LESS", "SSH_", "TMUX", "XDG_"};
   return std::ranges::count(kNames, name) > 0 ||
          std::ranges::any_of(kBeginnings, [&](auto one) { return name.starts_with(one); });

@@ -48,6 +48,7 @@ std::vector<std::string> SubjectChoice::words() const {
   if (!source.file.empty()) all = {"--cluster", source.file};
   for (const std::string& variable : variables) all.insert(all.end(), {"--env", variable});
   if (!source.command) return all;
+  if (!date.empty()) all.insert(all.end(), {"--date", date});
   all.emplace_back("--");
   all.insert(all.end(), source.command->argument().begin(), source.command->argument().end());
   return all;

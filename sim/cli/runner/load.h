@@ -29,6 +29,7 @@ struct SubjectChoice {
   sim::OpenCluster open_cluster = nullptr;
   sim::ClusterSource source = {};           // from --cluster, or the command after --
   std::vector<std::string> variables = {};  // the values of --env
+  std::string date = {};                    // of --date
 
   // Returns these as they end a command line.
   std::vector<std::string> words() const;

@@ -29,9 +29,9 @@ void list_fields(auto& each, sim::RunResult& run) {
 }
 
 void list_fields(auto& each, sim::TestRun& test) {
-  each(test.length, test.call_count, test.has_long_solo, test.uses_loopback, test.is_cut_short,
-       test.failed, test.lacks, test.skipped_count, test.passes.points, test.passes.all,
-       test.passes.generated, test.spins);
+  each(test.node, test.length, test.call_count, test.has_long_solo, test.uses_loopback,
+       test.is_cut_short, test.failed, test.lacks, test.logged, test.skipped_count,
+       test.passes.points, test.passes.all, test.passes.generated, test.spins);
 }
 void list_fields(auto& each, sim::Passes::Point& point) {
   sim::HoldPoint& where = point.where;

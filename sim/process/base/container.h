@@ -29,6 +29,7 @@ struct Container {
   std::string extra_hosts;                       // lines of /etc/hosts
   std::map<std::string, ContainerMount> mounts;  // by their paths, without links
   std::map<std::string, uint32_t> file_modes;    // for some of MachineOptions::files
+  bool has_init = false;                         // otherwise, its program is process 1
 };
 
 }  // namespace tally::sim

@@ -15,6 +15,13 @@
 
 namespace tally::sim::os {
 
+// What several calls make up.
+inline constexpr const char* kUseOfMemory = "the use of memory";
+inline constexpr const char* kProcessorTimes = "CPU times";
+inline constexpr const char* kLoad = "the load";
+inline constexpr const char* kCapabilities = "capabilities";
+inline constexpr const char* kNetworkStatistics = "statistics of the network";
+
 // FileLayer, SocketLayer and Kernel extend this in turn. Only Kernel implements their virtual
 // functions, so the members of a layer must not call these while they are made or destroyed.
 struct KernelBase {
@@ -35,11 +42,16 @@ struct KernelBase {
   MachineObserver& observer() const;
   // Notes that we lack `what`, and fails the call.
   [[noreturn]] void lack(const std::string& what, int error);
+  // Notes that a call has got an answer that is not measured.
+  void make_up(const char* what) { made_up[what] = true; }
+  // The same for a call that libraries make whether or not their program needs it.
+  void make_up_routinely(const char* what) { made_up.try_emplace(what, false); }
 
   MachineOptions options;
   ClockPage* clock = nullptr;             // Kernel maps it, and programs advance it as they read it
   uint64_t call_count = 0;                // of all turns; only Scheduler counts them
   std::map<std::string, uint64_t> lacks;  // see Machine::lacks(); only grows
+  std::map<std::string, bool> made_up;    // see Machine::made_up()
 
  private:
   uint64_t random_count_ = 0;

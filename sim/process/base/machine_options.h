@@ -80,6 +80,7 @@ struct TextUse {
   std::string_view bytes = {};
   bool is_stderr = false;   // the file is that of the descriptor 2
   bool is_printed = false;  // so kPrint has had these bytes
+  int tid = 0;
 };
 
 // Holds the thread that makes the `ordinal`th pass at a point. Passes at a site count from the
@@ -196,6 +197,8 @@ struct ProgramStart {
   // If nothing else runs, the machine gets a fresh root from this. The program runs as its user.
   ImagePtr image{};
   std::optional<Account> account{};  // in place of that user
+  // For a command: if it succeeds, the processes that it has left become the program's.
+  bool leaves_children = false;
 };
 
 // Damage to a file below /data.

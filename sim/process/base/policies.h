@@ -47,7 +47,7 @@ struct MachinePolicies {
   // All processes end with the first one, even if it exits with 0. Otherwise, it has started a
   // daemon, which runs on.
   bool ends_with_first_process = false;
-  // Stack traces show the lines of Python. This needs PYTHONFAULTHANDLER in the environment.
+  // Stack traces show the lines of Python.
   bool asks_python_for_stacks = false;
   // A loop that never ends its turn is searched for atomic instructions, at which it yields in the
   // next attempt (see Machine::spins()). A server shares its boot, and has `yields_at` instead.

@@ -100,6 +100,7 @@ int64_t give_file_system(const Call& call, const InodePtr& inode, Address out) {
   if (inode && facts.f_bfree < facts.f_blocks / 10) call.kernel.note_disk_trouble();
   if (call.kernel.policies().has_workstation_defaults) facts.f_blocks += facts.f_blocks / 4;
   facts.f_files = facts.f_ffree = 1 << 20;
+  call.kernel.make_up_routinely("the size of the disk");
   facts.f_namelen = 255;
   facts.f_flags = 0x20;  // "the flags are valid"
   return call.give(out, facts);

@@ -53,7 +53,7 @@ const CallTable& CallTable::get() {
          {add_aio_calls, add_attribute_calls, add_descriptor_calls, add_fact_calls, add_futex_calls,
           add_inotify_calls, add_io_calls, add_memory_calls, add_path_calls, add_poll_calls,
           add_process_calls, add_scheduling_calls, add_segment_calls, add_signal_calls,
-          add_socket_calls, add_time_calls, add_user_calls}) {
+          add_socket_calls, add_time_calls, add_trace_calls, add_user_calls}) {
       add(all);
     }
     return all;

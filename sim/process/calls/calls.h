@@ -179,6 +179,7 @@ void add_segment_calls(CallTable& table);
 void add_signal_calls(CallTable& table);
 void add_socket_calls(CallTable& table);
 void add_time_calls(CallTable& table);
+void add_trace_calls(CallTable& table);
 void add_user_calls(CallTable& table);
 
 // ---- aio_calls.cpp

@@ -25,6 +25,8 @@ int64_t sys_sysinfo(const Call& call, Address out) {
   facts.freeram = call.kernel.options.memory_bytes / 4 * 3;
   facts.procs = static_cast<uint16_t>(call.kernel.threads().size());
   facts.mem_unit = 1;
+  call.kernel.make_up_routinely(kUseOfMemory);
+  call.kernel.make_up_routinely(kLoad);
   return call.give(out, facts);
 }
 
@@ -59,14 +61,13 @@ void add_fact_calls(CallTable& table) {
   // Only one thread runs at a time, so every call is a barrier.
   table.add("membarrier",
             [](const Call&, int command) { return command == MEMBARRIER_CMD_QUERY ? 0x7f : 0; });
-  // The seed alone decides who runs, and nothing is swapped.
-  table.add("ioprio_get ioprio_set mlock mlock2 munlock mlockall munlockall",
-            [](const Call&) { return 0; });
+  // Nothing is swapped.
+  table.add("mlock mlock2 munlock mlockall munlockall", [](const Call&) { return 0; });
 
   // These need more than the root of a container on many real machines too.
   table.add(
       "mount umount2 unshare setns sethostname settimeofday "
-      "clock_settime reboot bpf perf_event_open userfaultfd ptrace",
+      "clock_settime reboot bpf perf_event_open userfaultfd",
       refuse_call<EPERM>);
   // The libraries that make these calls always have another way.
   table.add("rseq clone3 fchmodat2 pkey_alloc", [](const Call&) { return -ENOSYS; });

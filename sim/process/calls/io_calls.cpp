@@ -135,6 +135,7 @@ int64_t sys_lseek(const Call& call, int number, uint64_t offset, int whence) {
   const uint64_t size = file->inode->size;
   require(whence >= SEEK_SET && whence <= SEEK_HOLE, EINVAL);
   require(whence < SEEK_DATA || offset < size, ENXIO);
+  if (whence >= SEEK_DATA) call.kernel.make_up("the holes of files");
   const uint64_t places[] = {offset, file->offset + offset, size + offset, offset, size};
   const int64_t place = checked_offset(static_cast<int64_t>(places[whence]));
   file->offset = places[whence];

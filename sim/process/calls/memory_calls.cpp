@@ -103,6 +103,7 @@ int64_t sys_madvise(const Call& call, Address address, size_t size, uint32_t adv
 
 int sys_mincore(const Call& call, Address address, size_t size, Address out) {
   require(mapping_at(call, address).has_value() && size >> 40 == 0, ENOMEM);
+  call.kernel.make_up(kUseOfMemory);
   call.task.write(out, std::string((size + kPageBytes - 1) / kPageBytes, '\1'));
   return 0;
 }

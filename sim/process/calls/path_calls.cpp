@@ -78,7 +78,9 @@ int64_t sys_openat(const Call& call, int directory, Text path, int flags, mode_t
   return number;
 }
 
-int64_t sys_getdents64(const Call& call, int number, Address out, uint32_t room) {
+// The older form has the type of an entry in its last byte, and not before its name.
+template <bool kIsOld>
+int64_t sys_getdents(const Call& call, int number, Address out, uint32_t room) {
   const auto file = call.file<PlainFile>(number, ENOTDIR);
   const InodePtr& directory = file->inode;
   require(directory->is_directory(), ENOTDIR);
@@ -101,7 +103,9 @@ int64_t sys_getdents64(const Call& call, int number, Address out, uint32_t room)
     const size_t end = bytes.size() + size;
     if (end > room) break;
     bytes.append(bytes_of(inode->number)).append(bytes_of(file->offset + 1)).append(bytes_of(size));
-    bytes.append(1, static_cast<char>(IFTODT(inode->mode))).append(name).resize(end);
+    const auto type = static_cast<char>(IFTODT(inode->mode));
+    bytes.append(kIsOld ? 0 : 1, type).append(name).resize(end);
+    if (kIsOld) bytes.back() = type;
   }
   call.task.write(out, bytes);
   file->notify(IN_ACCESS);
@@ -220,7 +224,8 @@ void add_short_path_calls(CallTable& table) {
 void add_path_calls(CallTable& table) {
   add_short_path_calls(table);
   table.add("openat", sys_openat);
-  table.add("getdents64", sys_getdents64);
+  table.add("getdents", sys_getdents<true>);
+  table.add("getdents64", sys_getdents<false>);
   table.add("mkdirat", sys_mkdirat);
   table.add("mknodat", sys_mknodat);
   table.add("symlinkat", sys_symlinkat);

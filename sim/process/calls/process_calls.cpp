@@ -35,7 +35,9 @@ int64_t sys_clone(const Call& call, uint32_t flags, Address stack, Address paren
                               CLONE_DETACHED | CLONE_PIDFD;
   Kernel& kernel = call.kernel;
   const bool is_thread = (flags & CLONE_THREAD) != 0;
-  if ((flags & ~kKnown) != (is_thread ? kOfThread : 0)) {
+  // LeakSanitizer's helper gets copies of the descriptors, because the program stands still.
+  const bool is_tracer = flags == (CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_UNTRACED);
+  if (!is_tracer && (flags & ~kKnown) != (is_thread ? kOfThread : 0)) {
     kernel.lack(fmt::format("clone with the flags {:#x}", flags), EINVAL);
   }
   require(!is_thread || (flags & CLONE_PIDFD) == 0, EINVAL);
@@ -53,6 +55,7 @@ int64_t sys_clone(const Call& call, uint32_t flags, Address stack, Address paren
   if (child.scheduling.policy & SCHED_RESET_ON_FORK) child.scheduling = {child.scheduling.affinity};
   if (!is_thread) {
     process->parent = call.process.pid;
+    process->exit_signal = (flags & CSIGNAL) < NSIG ? static_cast<int>(flags & CSIGNAL) : 0;
     child.signal_stack = call.thread.signal_stack;
     child.interrupted_vectors = call.thread.interrupted_vectors;
   }
@@ -109,6 +112,9 @@ int sys_exit(const Call& call, int code) {
 // `pid` is as for wait4(). `report` gets the id and the status of the child, or zeros.
 int64_t wait_for_child(const Call& call, int pid, int options,
                        const std::function<int64_t(int, int)>& report) {
+  const Thread* traced = call.kernel.find_thread(pid);
+  if (traced != nullptr && traced->tracer == call.process.pid)
+    return report(pid, W_STOPCODE(SIGSTOP));
   return call.repeat(true, 0, [=]() -> int64_t {
     bool has_child = false;
     for (const auto& [id, child] : call.kernel.processes()) {
@@ -124,7 +130,9 @@ int64_t wait_for_child(const Call& call, int pid, int options,
       }
       if (!child->exit_status) continue;
       const int64_t result = report(id, *child->exit_status);
-      if ((options & WNOWAIT) == 0) call.kernel.reap(id);
+      if ((options & WNOWAIT) != 0) return result;
+      call.process.children_cpu_ns += child->cpu_ns + child->children_cpu_ns;
+      call.kernel.reap(id);
       return result;
     }
     return !has_child ? -ECHILD : (options & WNOHANG) != 0 ? report(0, 0) : -EAGAIN;
@@ -134,7 +142,12 @@ int64_t wait_for_child(const Call& call, int pid, int options,
 int64_t sys_wait4(const Call& call, int pid, Address out, int options, Address usage) {
   return wait_for_child(call, pid, options, [=](int child, int status) {
     if (child != 0) call.give(out, status);
-    call.give(usage, rusage{});
+    rusage used{};
+    if (const Process* process = usage != 0 ? call.kernel.find_process(child) : nullptr) {
+      used.ru_utime = to_timeval(process->cpu_ns + process->children_cpu_ns);
+      call.kernel.make_up_routinely(kUseOfMemory);
+    }
+    call.give(usage, used);
     return child;
   });
 }
@@ -209,6 +222,17 @@ int64_t sys_prlimit(const Call& call, int pid, int resource, Address limit, Addr
 int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
   constexpr int kSetVma = 0x53564d41;
   constexpr int kGetAuxv = 0x41555856;
+  // The options that set and get each, and its first value.
+  constexpr std::array<int, 3> kSettings[] = {{PR_SET_DUMPABLE, PR_GET_DUMPABLE, 1},
+                                              {PR_SET_NO_NEW_PRIVS, PR_GET_NO_NEW_PRIVS, 0},
+                                              {PR_SET_THP_DISABLE, PR_GET_THP_DISABLE, 0},
+                                              {PR_SET_TIMERSLACK, PR_GET_TIMERSLACK, 50'000}};
+  for (const auto& [setter, getter, first] : kSettings) {
+    if (option == getter) return call.process.settings.try_emplace(getter, first).first->second;
+    if (option != setter) continue;
+    call.process.settings[getter] = static_cast<int64_t>(value & INT32_MAX);
+    return 0;
+  }
   User& user = call.process.user;
   switch (option) {
     case PR_SET_NAME: call.thread.name = call.task.read_text(value).substr(0, 15); return 0;
@@ -229,22 +253,18 @@ int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
       return 0;
     case PR_GET_KEEPCAPS: return int{user.keeps_capabilities};
     case PR_CAPBSET_DROP:
-    case PR_SET_SECUREBITS: return user.is_privileged() ? 0 : -EPERM;
+    case PR_SET_SECUREBITS:
+      require(user.is_privileged(), EPERM);
+      call.kernel.make_up(kCapabilities);
+      return 0;
     case PR_CAP_AMBIENT:
       require(size <= 40, EINVAL);
       return value == PR_CAP_AMBIENT_RAISE && !user.is_privileged() ? -EPERM : 0;
-    case PR_GET_DUMPABLE: return 1;
     case PR_CAPBSET_READ:
       require(value <= 40, EINVAL);
       return call.kernel.options.image ? int64_t{kContainerCapabilities} >> value & 1 : 1;
     case PR_GET_SECUREBITS:
-    case PR_GET_NO_NEW_PRIVS:
-    case PR_GET_THP_DISABLE:
-    case PR_SET_DUMPABLE:
-    case PR_SET_NO_NEW_PRIVS:
-    case PR_SET_PTRACER:
-    case PR_SET_THP_DISABLE:
-    case PR_SET_TIMERSLACK: return 0;
+    case PR_SET_PTRACER: return 0;
     // A kernel can be built without these.
     case PR_GET_SECCOMP:
     case PR_SET_SECCOMP:
@@ -300,7 +320,7 @@ void add_process_calls(CallTable& table) {
     return sys_prlimit(call, 0, resource, limit, 0);
   });
   table.add("getpid", [](const Call& call) { return call.process.pid; });
-  table.add("getppid", [](const Call& call) { return call.process.parent; });
+  table.add("getppid", [](const Call& call) { return call.kernel.parent_id(call.process); });
   table.add("gettid", [](const Call& call) { return call.thread.tid; });
   table.add("getpgrp", [](const Call& call) { return call.process.group; });
   table.add("getpgid", [](const Call& call, int pid) { return named_process(call, pid).group; });

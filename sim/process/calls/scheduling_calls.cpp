@@ -10,10 +10,18 @@ namespace tally::sim::os {
 namespace {
 
 Scheduling& scheduling_of(const Call& call, int tid, int error_if_negative = EINVAL) {
-  require(tid != 1, EPERM);  // the parent of a program exists, but is only a number
   Thread* thread = tid == 0 ? &call.thread : call.kernel.find_thread(tid);
+  require(thread != nullptr || tid != kInitPid, EPERM);  // it exists, if only as a number
   require(thread != nullptr, tid < 0 ? error_if_negative : ESRCH);
   return thread->scheduling;
+}
+
+// The caller stands in for a group or a user.
+Thread& prioritized_thread(const Call& call, bool is_one, int tid) {
+  if (!is_one) call.kernel.make_up("the priorities of groups and users");
+  Thread* thread = !is_one || tid == 0 ? &call.thread : call.kernel.find_thread(tid);
+  require(thread != nullptr, ESRCH);
+  return *thread;
 }
 
 uint64_t existing_processors(const Call& call, uint64_t mask) {
@@ -79,11 +87,21 @@ void add_scheduling_calls(CallTable& table) {
   });
   table.add("sched_get_priority_min", priority_bound<1>);
   table.add("sched_get_priority_max", priority_bound<99>);
-  table.add("getpriority", [](const Call& call) { return 20 - call.process.niceness; });
+  table.add("getpriority", [](const Call& call, int kind, int id) {
+    return 20 - prioritized_thread(call, kind == PRIO_PROCESS, id).process->niceness;
+  });
   // Linux keeps one for each thread, so a thread may set what another has exceeded.
-  table.add("setpriority", [](const Call& call, int, int, int niceness) {
+  table.add("setpriority", [](const Call& call, int kind, int id, int niceness) {
     require(niceness >= 0, EACCES);
-    call.process.niceness = std::min(niceness, 19);
+    prioritized_thread(call, kind == PRIO_PROCESS, id).process->niceness = std::min(niceness, 19);
+    return 0;
+  });
+  constexpr int kOfProcess = 1;  // IOPRIO_WHO_PROCESS
+  table.add("ioprio_get", [](const Call& call, int kind, int id) {
+    return prioritized_thread(call, kind == kOfProcess, id).scheduling.disk_priority;
+  });
+  table.add("ioprio_set", [](const Call& call, int kind, int id, int priority) {
+    prioritized_thread(call, kind == kOfProcess, id).scheduling.disk_priority = priority & 0xffff;
     return 0;
   });
 }

@@ -103,9 +103,10 @@ int64_t sys_sigtimedwait(const Call& call, Address set, Address out, Address tim
 
 int signal_processes(const Call& call, int pid, const siginfo_t& info) {
   const int group = pid == 0 ? call.process.group : pid < -1 && pid != INT32_MIN ? -pid : 0;
-  int result = pid == 1 ? -EPERM : -ESRCH;
+  int result = pid == kInitPid ? -EPERM : -ESRCH;
   for (const auto& [id, process] : call.kernel.processes()) {
-    if (id != pid && process->group != group && (pid != -1 || id == call.process.pid)) continue;
+    const bool is_among_all = pid == -1 && id != call.process.pid && id != kInitPid;
+    if (id != pid && process->group != group && !is_among_all) continue;
     queue_signal(call.kernel, *process, nullptr, info);
     result = 0;
   }

@@ -23,7 +23,10 @@ bool is_processor_clock(int clock) {
 
 int64_t read_clock_ns(const Call& call, int clock) {
   require(clock <= CLOCK_TAI, EINVAL);
-  if (is_processor_clock(clock)) return call.process.cpu_ns;
+  if (is_processor_clock(clock)) {
+    call.kernel.make_up(kProcessorTimes);
+    return call.process.cpu_ns;
+  }
   return is_wall_clock(clock) ? call.kernel.wall_ns() : call.kernel.now_ns();
 }
 
@@ -161,12 +164,17 @@ void add_clock_calls(CallTable& table) {
   });
   table.add("times", [](const Call& call, Address out) {
     constexpr int64_t kTickNs = kSecondNs / 100;
-    call.give(out, tms{call.process.cpu_ns / kTickNs, 0, 0, 0});
+    if (out != 0) call.kernel.make_up(kProcessorTimes);
+    call.give(out,
+              tms{call.process.cpu_ns / kTickNs, 0, call.process.children_cpu_ns / kTickNs, 0});
     return call.kernel.now_ns() / kTickNs;
   });
   table.add("getrusage", [](const Call& call, int who, Address out) {
     rusage usage{};
-    if (who != RUSAGE_CHILDREN) usage.ru_utime = to_timeval(call.process.cpu_ns);
+    usage.ru_utime =
+        to_timeval(who == RUSAGE_CHILDREN ? call.process.children_cpu_ns : call.process.cpu_ns);
+    call.kernel.make_up(kProcessorTimes);
+    call.kernel.make_up(kUseOfMemory);
     return call.give(out, usage);
   });
   table.add("adjtimex", sys_adjtimex);

@@ -75,6 +75,7 @@ int sys_capget(const Call& call, Address header, Address out) {
 int sys_capset(const Call& call, Address, Address wanted) {
   const bool drops_all = wanted != 0 && call.task.get<Capabilities>(wanted) == Capabilities{};
   if (drops_all) call.process.user.keeps_capabilities = false;
+  if (call.process.user.is_privileged()) call.kernel.make_up(kCapabilities);
   return drops_all || call.process.user.is_privileged() ? 0 : refuse_call<EPERM>(call);
 }
 

@@ -122,6 +122,18 @@ bool Binary::is_in_object(uint64_t address) const {
   });
 }
 
+uint64_t Binary::exported(const std::string& function) const {
+  const std::string_view table = section(".dynsym").bytes;
+  const std::string_view names = section(".dynstr").bytes;
+  const std::string wanted = function + '\0';
+  for (size_t at = 0; at < table.size(); at += sizeof(Elf64_Sym)) {
+    const auto symbol = number_at<Elf64_Sym>(table, at);
+    if (symbol.st_shndx != SHN_UNDEF && bytes_from(names, symbol.st_name).starts_with(wanted))
+      return symbol.st_value;
+  }
+  return 0;
+}
+
 std::vector<Elf64_Sym> Binary::symbols_of(int type) const {
   std::vector<Elf64_Sym> all;
   for (const char* name : {".symtab", ".dynsym"}) {

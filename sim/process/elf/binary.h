@@ -58,6 +58,8 @@ class Binary {
   std::map<uint64_t, Section> code() const;
   // The ascending offsets in such a part at which functions begin.
   std::vector<uint64_t> entries_in(const Section& part) const;
+  // The address of a function that it offers to others, or 0.
+  uint64_t exported(const std::string& function) const;
   // True if a symbol says that there is data.
   bool is_in_object(uint64_t address) const;
   const GoTable* go() const { return go_.get(); }

@@ -23,6 +23,8 @@ std::set<int> check_threads(const Kernel& kernel, int last_id) {
     const Process& process = *thread->process;
     CHECK(kernel.find_process(process.pid) == &process && !process.exit_status,
           "thread {} outlives its process", tid);
+    CHECK(thread->tracer == 0 || !kernel.processes().at(thread->tracer)->exit_status,
+          "the tracer of thread {} has ended", tid);
     pids.insert(process.pid);
   }
   return pids;
@@ -42,9 +44,9 @@ void check_process(const Kernel& kernel, const Process& process, bool has_thread
   CHECK(has_thread != process.exit_status.has_value(), "process {} has no thread", pid);
   CHECK(has_thread || (process.descriptors.empty() && process.timers.empty()),
         "the ended process {} keeps descriptors or timers", pid);
-  // Process 1 adopts the orphans that nobody else does, and reaps them at once.
+  // The simulator adopts the orphans that nobody else does, and reaps them at once.
   const Process* parent = kernel.find_process(process.parent);
-  CHECK(parent != nullptr ? !parent->exit_status : process.parent == 1 && has_thread,
+  CHECK(parent != nullptr ? !parent->exit_status : process.parent == kNoParent && has_thread,
         "nobody can wait for process {}", pid);
   for (const auto& [number, descriptor] : process.descriptors) {
     const OpenFile* file = descriptor.file.get();

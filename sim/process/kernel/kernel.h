@@ -25,6 +25,8 @@ namespace tally::sim::os {
 // What programs are told.
 inline constexpr std::string_view kKernelRelease = "5.15.0";
 inline constexpr int kFirstPid = 100;
+// The command of a container. On any other machine, it is only a number.
+inline constexpr int kInitPid = 1;
 
 // The program that Machine::start() has last started, with all its processes.
 struct MainProgram {
@@ -39,6 +41,7 @@ struct Command {
   CommandReader on_line;
   int first_pid = 0;
   std::optional<ProgramExit> exit{};
+  bool leaves_children = false;  // see ProgramStart
 };
 
 // Shared memory of System V.
@@ -147,7 +150,9 @@ struct Kernel final : SocketLayer {
   void number_anew();
   int last_id() const { return last_id_; }
   uint64_t new_memory_id() { return ++memory_count_; }
-  std::shared_ptr<Process> add_process(const Heritage& heritage);
+  std::shared_ptr<Process> add_process(const Heritage& heritage, bool is_init = false);
+  // As getppid() tells it.
+  int parent_id(const Process& process) const;
   Thread& add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task, int tid);
   // By their ids, also those that have ended and that their parent has not waited for.
   const std::map<int, std::shared_ptr<Process>>& processes() const { return processes_; }
@@ -213,6 +218,8 @@ std::vector<Kernel*>& all_kernels();
 void add_system_files(Kernel& kernel);
 // Runs before each lookup in /proc (proc_files.cpp).
 void refresh_proc(Kernel& kernel, const InodePtr& proc);
+// An Inode::text that notes who reads it.
+std::function<std::string()> made_up_text(Kernel& kernel, const char* what, std::string text);
 std::string maps_text(const Kernel& kernel, const Tracee& task);
 // Java and others take the home directory from /etc/passwd, and not from $HOME.
 void set_home_directory(Kernel& kernel, const std::string& path);

@@ -101,16 +101,21 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
   const auto add = [&](const char* name, std::string_view text) {
     files.add(directory, name, S_IFREG | 0444)->text = [copy = std::string(text)] { return copy; };
   };
+  const auto add_with_sizes = [&](const char* name, std::string text) {
+    files.add(directory, name, S_IFREG | 0444)->text =
+        made_up_text(kernel, kUseOfMemory, std::move(text));
+  };
   const auto add_list = [&](const char* name, const std::vector<std::string>& texts) {
     std::string all;
     for (const std::string& text : texts) all += text + '\0';
     add(name, shown != nullptr ? all : "");
   };
   const std::shared_ptr<Terminal> terminal = controlling_terminal(process);
-  add("stat",
+  add_with_sizes(
+      "stat",
       fmt::format("{} ({}) {} {} {} {} {} {} 0 0 0 0 0 {} 0 0 0 20 0 {} 0 0 67108864 4096 0 0 0 {} "
                   "0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
-                  id, title, state[0], process.parent, process.group, process.session,
+                  id, title, state[0], kernel.parent_id(process), process.group, process.session,
                   terminal ? terminal->slave_inode->device : 0,
                   terminal ? terminal->foreground : -1, process.cpu_ns / 10'000'000, threads.size(),
                   process.stack_address));
@@ -128,12 +133,13 @@ void fill_process_directory(Kernel& kernel, const InodePtr& directory, int pid, 
                   "cancelled_write_bytes: 0\n",
                   process.reads.bytes, process.writes.bytes, process.reads.count,
                   process.writes.count));
-  add("statm", "16384 4096 0 0 0 0 0\n");
-  add("status", fmt::format("Name:\t{0}\nState:\t{6}\nTgid:\t{1}\nPid:\t{7}\nPPid:\t{2}\n"
-                            "TracerPid:\t0\nUid:\t{3}\nGid:\t{5}\n"
-                            "VmSize:\t65536 kB\nVmRSS:\t16384 kB\nThreads:\t{4}\n",
-                            title, pid, process.parent, ids_text(process.user.uid), threads.size(),
-                            ids_text(process.user.gid), state, id));
+  add_with_sizes("statm", "16384 4096 0 0 0 0 0\n");
+  add_with_sizes("status",
+                 fmt::format("Name:\t{0}\nState:\t{6}\nTgid:\t{1}\nPid:\t{7}\nPPid:\t{2}\n"
+                             "TracerPid:\t0\nUid:\t{3}\nGid:\t{5}\n"
+                             "VmSize:\t65536 kB\nVmRSS:\t16384 kB\nThreads:\t{4}\n",
+                             title, pid, kernel.parent_id(process), ids_text(process.user.uid),
+                             threads.size(), ids_text(process.user.gid), state, id));
   if (shown == nullptr) return;
   files.add(directory, "maps", S_IFREG | 0444)->text = [&kernel, pid] {
     const std::vector<const Thread*> now = threads_of(kernel, pid);
@@ -173,7 +179,7 @@ void refresh_proc(Kernel& kernel, const InodePtr& proc) {
     };
   }
   // Containers log to /proc/1/fd/1.
-  if (kernel.options.image)
+  if (kernel.options.image && kernel.find_process(kInitPid) == nullptr)
     kernel.files.add(kernel.files.add(proc, "1", S_IFDIR | 0555), "fd", S_IFLNK | 0777)->target =
         fmt::format("../{}/fd", kernel.program.first_pid);
   if (kernel.current == nullptr) return;

@@ -16,6 +16,9 @@ struct Terminal;
 inline constexpr int64_t kWaits = INT64_MIN;
 inline constexpr int64_t kRestarts = INT64_MIN + 1;  // EINTR, unless the handler has SA_RESTART
 
+// The parent of a process that the simulator has started or adopted. It reaps at once.
+inline constexpr int kNoParent = 0;
+
 // A call that could not finish at once.
 struct Wait {
   // Is repeated until its result is not kWaits. May be empty.
@@ -77,6 +80,8 @@ struct Heritage {
   std::shared_ptr<Code> code;
   bool has_shared_memory = false;
   int niceness = 0;  // only told back: the seed decides who runs
+  // What prctl() has set, by the option that tells it back.
+  std::map<int, int64_t> settings;
 };
 
 struct Transfers {
@@ -92,11 +97,13 @@ struct Process : Heritage {
   rlimit limit(int resource) const;
 
   int pid = 0;
-  int parent = 1;
+  int parent = kNoParent;
+  int exit_signal = SIGCHLD;  // for its parent
   int parent_death_signal = 0;
   bool adopts_orphans = false;
   uint64_t memory_id = 0;  // equal in processes that share their memory
   int64_t cpu_ns = 0;
+  int64_t children_cpu_ns = 0;  // of those that it has waited for
   Transfers reads, writes;
   Deeds deeds;           // without its age
   int64_t began_ns = 0;  // when `deeds` began
@@ -123,6 +130,7 @@ struct Scheduling {
   uint64_t affinity = ~uint64_t{0};
   int policy = 0;
   int priority = 0;
+  int disk_priority = 0;
 };
 
 struct Thread {
@@ -135,7 +143,7 @@ struct Thread {
     bool goes_first = false;      // when it is ready again
   };
 
-  bool is_held() const { return is_stalled || process->is_stopped; }
+  bool is_held() const { return is_stalled || tracer != 0 || process->is_stopped; }
 
   int tid = 0;
   int first_tid = 0;  // orders threads by age, although execve() can change `tid`
@@ -154,6 +162,7 @@ struct Thread {
   std::optional<FutexWait> futex;
   std::function<const void*()> lock_holder;  // while it waits for a lock: who has that now
   bool is_stalled = false;
+  int tracer = 0;  // the process that has stopped it with ptrace()
   int64_t parked_until_ns = 0;
   int64_t busy_until_ns = 0;                 // a hold after a call, which no signal ends
   std::map<uint64_t, uint64_t> call_counts;  // by their numbers

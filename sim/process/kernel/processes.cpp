@@ -53,20 +53,28 @@ void Kernel::number_anew() {
   holds.note_new_ids();
 }
 
-std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage) {
+std::shared_ptr<Process> Kernel::add_process(const Heritage& heritage, bool is_init) {
   auto process = std::make_shared<Process>();
   static_cast<Heritage&>(*process) = heritage;
   process->pid = new_id();
+  if (is_init) process->pid = kInitPid;
+  CHECK(!processes_.contains(process->pid));
   process->began_ns = now_ns();
   process->memory_id = new_memory_id();
   return processes_[process->pid] = process;
 }
 
+int Kernel::parent_id(const Process& process) const {
+  const bool is_from_outside = options.container && !options.container->has_init;
+  return process.parent != kNoParent || is_from_outside ? process.parent : kInitPid;
+}
+
 Thread& Kernel::add_thread(std::shared_ptr<Process> process, std::unique_ptr<Tracee> task,
                            int tid) {
-  CHECK(task && !process->exit_status && tid == last_id_);
+  CHECK(task && !process->exit_status && (tid == last_id_ || tid == kInitPid));
   Thread& thread = *threads_.emplace_back(std::make_shared<Thread>());
-  thread.first_tid = thread.tid = tid;
+  thread.first_tid = last_id_;
+  thread.tid = tid;
   thread.process = std::move(process);
   thread.task = std::move(task);
   queues.note_change(thread);
@@ -140,6 +148,9 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   }
   for (const auto& thread : threads_) {
     if (thread->process.get() == &process) end_thread(*thread);
+    if (!thread->task || thread->tracer != process.pid) continue;
+    thread->tracer = 0;
+    queues.note_change(*thread);
   }
   give_up_control(process);
   while (!process.descriptors.empty()) process.close(process.descriptors.begin()->first);
@@ -148,31 +159,38 @@ void Kernel::end_process(Process& process, int status, int own_signal) {
   process.exit_status = status;
   Process* adopter = find_process(process.parent);
   while (adopter != nullptr && !adopter->adopts_orphans) adopter = find_process(adopter->parent);
+  if (adopter == nullptr && process.pid != kInitPid) adopter = find_process(kInitPid);
   for (const auto& [pid, child] : processes_) {
     if (child->parent != process.pid) continue;
-    child->parent = adopter != nullptr ? adopter->pid : 1;
+    child->parent = adopter != nullptr ? adopter->pid : kNoParent;
     if (adopter != nullptr && child->exit_status)
       queue_signal(*this, *adopter, nullptr, signal_info(SIGCHLD, CLD_EXITED, *child));
     queue_signal(*this, *child, nullptr, signal_info(child->parent_death_signal, SI_USER, 0));
-    if (process.parent == 1 && process.command == 0) {
+    if (process.parent == kNoParent && process.command == 0) {
       queue_signal(*this, *child, nullptr, signal_info(program.stop_signal, SI_USER, 1));
     }
   }
   if (Process* parent = find_process(process.parent)) {
-    siginfo_t info = signal_info(SIGCHLD, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process);
+    siginfo_t info =
+        signal_info(process.exit_signal, how.signal == 0 ? CLD_EXITED : CLD_KILLED, process);
     info.si_status = how.code | how.signal;
     queue_signal(*this, *parent, nullptr, info);
     const SignalAction& action = parent->actions[SIGCHLD];
-    if (action.is_ignored() || (action.flags & SA_NOCLDWAIT) != 0) process.parent = 1;
+    const bool waits = !action.is_ignored() && (action.flags & SA_NOCLDWAIT) == 0;
+    if (!waits && process.exit_signal == SIGCHLD) process.parent = kNoParent;
   }
-  // Process 1, which is only a number, reaps at once.
   std::erase_if(processes_, [](const auto& entry) {
-    return entry.second->parent == 1 && entry.second->exit_status;
+    return entry.second->parent == kNoParent && entry.second->exit_status;
   });
   if (const auto command = commands.find(process.command); command != commands.end()) {
     if (process.pid != command->second.first_pid) return;
     command->second.exit = how;
-    return end_all(process.command);
+    if (status != 0 || !command->second.leaves_children || !has_program())
+      return end_all(command->first);
+    for (const auto& [pid, left] : processes_) {
+      if (left->command == command->first) left->command = 0;
+    }
+    return;
   }
   if (ends_all) end_all();
   if (process.pid == program.first_pid && has_program()) {

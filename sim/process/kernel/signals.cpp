@@ -92,7 +92,7 @@ void end_by_signal(Kernel& kernel, Process& process, int signal, bool is_own) {
   const bool is_crash = is_own && std::ranges::count(kFaults, signal) > 0;
   if (is_crash) note_crash(kernel, process);
   // SIGPIPE is how most pipelines end, but no server should.
-  const bool ends_server = process.parent == 1 && (signal == SIGPIPE || signal == SIGXFSZ);
+  const bool ends_server = process.parent == kNoParent && (signal == SIGPIPE || signal == SIGXFSZ);
   kernel.end_process(process, signal, is_crash || ends_server ? signal : 0);
 }
 
@@ -109,11 +109,19 @@ void set_stopped(Kernel& kernel, Process& process, int signal) {
   queue_signal(kernel, *parent, nullptr, info);
 }
 
-void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info) {
+// Process 1 takes no default action, except for the signals that nobody can block (see
+// pid_namespaces(7)). abort() would then end it by a fault, and hide why.
+bool spares_init(const siginfo_t& info) {
+  const bool aborts = info.si_signo == SIGABRT && info.si_code == SI_TKILL;
+  return (signal_bit(info.si_signo) & kUnblockable) == 0 && !aborts;
+}
+
+void act_on_signal(Kernel& kernel, Thread& thread, const siginfo_t& info, bool is_fault = false) {
   Process& process = *thread.process;
   const SignalAction& action = process.actions[static_cast<size_t>(info.si_signo)];
   const SignalSet bit = signal_bit(info.si_signo);
   if (action.is_ignored() || (action.is_default() && (bit & kHarmless) != 0)) return;
+  if (action.is_default() && process.pid == kInitPid && !is_fault && spares_init(info)) return;
   if (kernel.options.on_call) {
     kernel.options.on_call(fmt::format("[{}] gets signal {}", thread.tid, info.si_signo));
   }
@@ -160,6 +168,10 @@ void queue_signal(Kernel& kernel, Process& process, Thread* thread, const siginf
   constexpr int kFirstRealTime = 32;
   require(info.si_signo >= 0 && info.si_signo <= 64, EINVAL);
   if (info.si_signo == 0 || process.exit_status) return;
+  // Only the world outside its container can kill or stop process 1.
+  const bool is_from_process = info.si_code <= 0 && info.si_pid != 0;
+  if (process.pid == kInitPid && is_from_process && (signal_bit(info.si_signo) & kUnblockable) != 0)
+    return;
   if (info.si_signo == SIGCONT) {
     // It also undoes a stop that has not begun yet.
     std::erase_if(process.signals, [](const siginfo_t& other) {
@@ -188,7 +200,7 @@ void signal_group(Kernel& kernel, int group, int signal) {
 
 bool is_in_orphaned_group(const Kernel& kernel, const Process& process) {
   // Programs begin in a session whose leader is only a number, and stands for the user's shell.
-  if (process.session < kFirstPid) return false;
+  if (process.session < kFirstPid && process.session != kInitPid) return false;
   return std::ranges::none_of(kernel.processes(), [&](const auto& entry) {
     const Process* parent = kernel.find_process(entry.second->parent);
     return entry.second->group == process.group && !entry.second->exit_status &&
@@ -237,7 +249,7 @@ void deliver_fault(Kernel& kernel, Thread& thread) {
   thread.last_fault = info.si_signo;
   SignalAction& action = thread.process->actions[static_cast<size_t>(info.si_signo)];
   if (action.is_ignored() || (thread.mask & signal_bit(info.si_signo)) != 0) action.handler = 0;
-  act_on_signal(kernel, thread, info);
+  act_on_signal(kernel, thread, info, /*is_fault=*/true);
 }
 
 int64_t return_from_handler(Thread& thread) {

@@ -46,6 +46,7 @@ void Kernel::tell_use(TextUse::Kind kind, const Process& process, const InodePtr
   if (!options.on_text || process.command != 0) return;
   TextUse use{kind, process.pid, process.program, {}, bytes};
   use.is_printed = number == 1 || number == 2;
+  use.tid = current != nullptr ? current->tid : process.pid;
   if (kind != TextUse::Kind::kPrint) {
     if (!file || !file->is_regular() || file->place == Inode::Place::kReadOnly ||
         is_sdk_output(*this, *file))

@@ -29,6 +29,14 @@ constexpr std::pair<std::string_view, std::string_view> kLackedNames[] = {
     {"/sys", " block class "},
 };
 
+constexpr std::pair<std::string_view, const char*> kMadeUpFiles[] = {
+    {"/proc/cpuinfo", "the model of the processor"},
+    {"/proc/loadavg", kLoad},
+    {"/proc/meminfo", kUseOfMemory},
+    {"/proc/net/dev", kNetworkStatistics},
+    {"/proc/stat", kProcessorTimes},
+};
+
 // Gives what `source` makes, and swallows what it gets.
 class Device final : public OpenFile {
  public:
@@ -150,6 +158,13 @@ std::map<std::string, std::string> fixed_texts(const Kernel& kernel) {
 
 }  // namespace
 
+std::function<std::string()> made_up_text(Kernel& kernel, const char* what, std::string text) {
+  return [&kernel, what, copy = std::move(text)] {
+    kernel.make_up(what);
+    return copy;
+  };
+}
+
 void set_home_directory(Kernel& kernel, const std::string& path) {
   const InodePtr file = kernel.files.add("/etc/passwd", S_IFREG | 0444);
   file->text = [path] { return passwd_text(path); };
@@ -175,6 +190,9 @@ void add_system_files(Kernel& kernel) {
     if (is_in_image) file->place = Inode::Place::kMemory;
     file->size = text.size();
     file->text = [copy = text] { return copy; };
+  }
+  for (const auto& [path, what] : kMadeUpFiles) {
+    files.existing(files.root(), path)->text = made_up_text(kernel, what, texts[std::string(path)]);
   }
   files.add("/proc/sys/kernel/random/uuid", S_IFREG | 0444)->text = [&kernel] {
     return random_uuid(kernel);

@@ -109,8 +109,10 @@ void Socket::use_wire(TcpSocket wire) {
 }
 
 bool Socket::lacks_neighbour() const {
-  return peer && !kernel_.options.tcp->remote_machine(wire_) &&
-         kernel_.options.addresses.is_vacant(peer->ip);
+  if (!peer) return false;
+  const std::optional<uint32_t> machine = kernel_.options.tcp->remote_machine(wire_);
+  return machine ? !kernel_.options.tcp->has_interface(*machine)
+                 : kernel_.options.addresses.is_vacant(peer->ip);
 }
 
 int Socket::error_of(TcpStatus status) const {

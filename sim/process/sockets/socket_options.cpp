@@ -295,7 +295,8 @@ std::string Socket::option_bytes(int level, int name) {
   if (level == IPPROTO_UDP && name == UDP_CORK && !has_connections()) return text_of(0);
   if (level == IPPROTO_TCP && name == TCP_CONGESTION) return "cubic" + std::string(11, '\0');
   if (level != IPPROTO_TCP || name != TCP_INFO) refuse_option(kernel_, level, name);
-  return static_cast<char>(tcp_state()) + std::string(231, '\0');  // there are no statistics
+  kernel_.make_up(kNetworkStatistics);
+  return static_cast<char>(tcp_state()) + std::string(231, '\0');
 }
 
 }  // namespace tally::sim::os

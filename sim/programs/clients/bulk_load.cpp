@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "sim/programs/machines/program.h"
+#include "sim/world/stages.h"
 
 namespace tally::sim {
 namespace {
@@ -39,6 +40,21 @@ uint64_t BulkLoad::call_count() const {
 bool BulkLoad::is_stuck() const {
   return std::ranges::all_of(
       writers_, [](const Writer& one) { return one.failure_count >= kFailureCountMax / 2; });
+}
+
+// Two neighbours read each part, because one of them may have a boot of its own.
+std::vector<BulkLoad::Acknowledged> BulkLoad::share_of(uint64_t seed) const {
+  if (!has_stages(programs_.env.params)) return kept_;
+  std::vector<Acknowledged> share;
+  for (size_t i = 0; i < kept_.size(); ++i) {
+    if ((seed - i) % kSeedsPerBoot < 2) share.push_back(kept_[i]);
+  }
+  return share;
+}
+
+bool BulkLoad::has_its_key(const std::string& request) {
+  const size_t key = request.rfind(" k");
+  return key != request.npos && whole_number_in(request.substr(key + 2)) >= kFirstKey;
 }
 
 void BulkLoad::end_writer(const char* reason) {

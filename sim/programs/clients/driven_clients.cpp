@@ -88,6 +88,7 @@ class DrivenClients final : public ProgramClients {
 
   void probe() override {
     const ClusterSetup& setup = programs_.setup;
+    if (bulk_load_) record_bulk_share();
     healed_.emplace(
         Healed{history_, workload_, findings_, setup.election_timeout, setup.recovers_within,
                setup.data_nodes.size(), prober(), programs_.env.params.workload().names(),
@@ -262,9 +263,12 @@ class DrivenClients final : public ProgramClients {
   void end_request(Driven& one, const Driver::Answer& answer) {
     const uint32_t client = one.client;
     const Request request = one.requests.front();
-    one.sent_at.reset();
+    const VirtualTime sent_at = std::exchange(one.sent_at, std::nullopt).value();
     one.requests.pop_front();
-    if (!request.is_recorded) return choose_bulk_write(one, answer.status != Call::Status::kOk);
+    if (!request.is_recorded) {
+      if (answer.status == Call::Status::kOk) keep_bulk_write(one, request, sent_at, answer.text);
+      return choose_bulk_write(one, answer.status != Call::Status::kOk);
+    }
     ClientCall& call = history_[one.call];
     std::string outcome = excerpt(answer.text);
     if (answer.status != Call::Status::kOk) {
@@ -340,6 +344,30 @@ class DrivenClients final : public ProgramClients {
           write->pause);
   }
 
+  void keep_bulk_write(const Driven& one, const Request& request, VirtualTime sent_at,
+                       const std::string& answer) {
+    ClientCall call = model_->call_for(request.operation);
+    if (model_->expected_instead(call, answer, nullptr)) return;
+    call.id = request.id;
+    call.is_extra = true;
+    call.client = one.client;
+    call.node = one.driver->node();
+    call.status = Call::Status::kOk;
+    call.result = answer;
+    call.invoke_time = sent_at.time_since_epoch().count();
+    call.return_time = programs_.now().time_since_epoch().count();
+    bulk_load_->keep({std::move(call), request.value_bytes_max});
+  }
+
+  // Each has a key and a session of its own, so its late place in the history does not matter.
+  void record_bulk_share() {
+    for (auto& [call, value_bytes_max] : bulk_load_->share_of(programs_.spec.seed)) {
+      padding_.learn(call, value_bytes_max);
+      model_->on_send(all_.size(), history_.size(), call);
+      history_.push_back(std::move(call));
+    }
+  }
+
   void choose_extra_request(std::optional<size_t> last) {
     if (const auto next = extra_requests_->next(last)) return queue_late(*next, Purpose::kExtra);
     extra_requests_.reset();
@@ -351,7 +379,11 @@ class DrivenClients final : public ProgramClients {
     // Only one answer counts, so that final reads alone leave a run vacuous.
     if (!next) return clients_.count_answers(1);
     queue_late(*next, Purpose::kFinal);
-    if (last && !next->restarts_time) return;
+    // The size of a load is our choice, and must not use up the time of the servers.
+    const bool has_read_load = last && history_[*last].is_answered() &&
+                               BulkLoad::has_its_key(history_[*last].request) &&
+                               history_[*last].request != next->operation.request();
+    if (last && !next->restarts_time && !has_read_load) return;
     recovered_by_ = programs_.now() + programs_.setup.recovers_within;
     programs_.env.queue.push(recovered_by_, EventKind::kClientWake, prober());
   }
@@ -415,7 +447,7 @@ class DrivenClients final : public ProgramClients {
   Programs& programs_;
   ClientSchedule& clients_;
   const Workload& workload_;
-  CallHistory& history_;  // in the order in which they were sent
+  CallHistory& history_;  // in the order in which they were sent, but see record_bulk_share()
   const Nodes& nodes_;
   EarlyAnswers& early_answers_;
   Findings& findings_ = programs_.findings;

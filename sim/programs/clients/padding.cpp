@@ -47,6 +47,13 @@ ClientCall Padding::with(ClientCall call, size_t bytes_max) {
   return call;
 }
 
+void Padding::learn(const ClientCall& call, size_t bytes_max) {
+  Padding sender;
+  sender.with(call, bytes_max);
+  padded_.merge(sender.padded_);
+  values_by_head_.merge(sender.values_by_head_);
+}
+
 std::string Padding::without(std::string answer) {
   if (!is_used()) return answer;
   std::string plain;

@@ -14,6 +14,8 @@ class Padding {
  public:
   // Puts capital letters before some arguments. Equal values always get the same ones.
   ClientCall with(ClientCall call, size_t bytes_max);
+  // Lets without() know a value that another Padding has sent as its first.
+  void learn(const ClientCall& call, size_t bytes_max);
   // A value that is not exactly as it was sent stays one that no client has written.
   std::string without(std::string answer);
   bool has_seen_damage() const { return has_seen_damage_; }

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <google/protobuf/util/time_util.h>
 
 #include <algorithm>
 #include <filesystem>  // allow(os-header): a project is read before any run
@@ -56,6 +57,8 @@ class ClusterReader : public FieldReader {
     count_nodes();
     if (!error_.empty()) return error_;
     read_times();
+    read_date();
+    if (!error_.empty()) return error_;
     check_actions();
     read_faults();
     error_ = command != nullptr ? set_up_test(*command, setup_) : read_machines(*this);
@@ -111,6 +114,21 @@ class ClusterReader : public FieldReader {
     }
     setup_.warnings.insert("all services have test commands, so none is killed, stopped or paused");
     std::erase_if(setup_.faults, [](FaultKind kind) { return !can_hit_test(kind); });
+  }
+
+  // Real files seem to be from before 2026 (see FileTimes), and a run's own must be newer.
+  void read_date() {
+    const std::string& date = file_.date();
+    google::protobuf::Timestamp time;
+    setup_.date = date.find('T') == date.npos ? date + "T00:00:00Z" : date;
+    const bool is_date = google::protobuf::util::TimeUtil::FromString(setup_.date, &time);
+    setup_.epoch_s = time.seconds();
+    constexpr int64_t kYear2026 = 1'767'225'600;
+    constexpr int64_t kYear2100 = 4'102'444'800;
+    if (is_date && time.seconds() >= kYear2026 && time.seconds() < kYear2100) return;
+    refuse("date", fmt::format("{} is no date from 2026 to 2099, such as 2027-03-01 or "
+                               "2027-03-01T14:00:00Z",
+                               excerpt(date)));
   }
 
   void read_times() {
@@ -271,6 +289,7 @@ std::string read_cluster_file(const std::string& path, ClusterSetup& setup) {
 std::string read_test_command(const TestCommand& command, ClusterSetup& setup) {
   ClusterFile file;
   file.set_test("n1");
+  if (command.has_date()) file.set_date(command.date());
   file.add_nodes()->set_count(1);
   file.mutable_nodes(0)->set_run("");
   setup.hash = hash_of(command);

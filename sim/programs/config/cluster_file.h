@@ -77,6 +77,8 @@ struct ClusterSetup {
   Allowances allowances;
   bool may_draw_harsh_disk = true;
   bool has_given_start_time = false;
+  std::string date;  // at which the wall clocks start, as in RFC 3339
+  int64_t epoch_s = 0;
   Duration election_timeout{0};
   Duration starts_within{0};
   Duration answers_within{0};

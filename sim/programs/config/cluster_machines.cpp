@@ -141,6 +141,10 @@ class MachineReader : public FieldReader {
   std::map<std::string, std::string> environment_of(const std::string& group, const Kind& kind,
                                                     const ImagePtr& image) {
     std::map<std::string, std::string> all = usual_environment();
+    all.insert({{"LANG", "C.UTF-8"}, {"TZ", "UTC0"}});
+    // The simulator waits for lines of servers and clients, but a test must run as in a shell.
+    if (!file_.has_test() || file_.test() != values_["name"])
+      all.insert({{"PYTHONUNBUFFERED", "1"}, {"NO_COLOR", "1"}});
     if (image) add_image_environment(*image, values_["name"], all);
     add_simulator_variables(all);
     for (int i = 0; i < kind.environment_size(); ++i) {
@@ -161,7 +165,7 @@ class MachineReader : public FieldReader {
           warn(field, name + " stays " + all[name] + ", where assertions are judged");
         continue;
       }
-      all[name] = name == "ASAN_OPTIONS" ? all[name] + ":" + value : value;
+      all[name] = value;
       real_.show(value);
     }
     return all;

@@ -12,15 +12,12 @@
 namespace tally::sim {
 
 std::map<std::string, std::string> usual_environment() {
-  return {
-      {"PATH", std::string(kProgramPath)}, {"HOME", "/data"}, {"LANG", "C.UTF-8"}, {"TZ", "UTC0"},
-      {"PYTHONUNBUFFERED", "1"},           {"NO_COLOR", "1"}};
+  return {{"PATH", std::string(kProgramPath)}, {"HOME", "/data"}};
 }
 
 void add_simulator_variables(std::map<std::string, std::string>& all) {
   all["ANTITHESIS_OUTPUT_DIR"] = kSdkDirectory;
   all["ANTITHESIS_SDK_LOCAL_OUTPUT"] = kSdkOutput;
-  add_to_list(all["ASAN_OPTIONS"], ":", "detect_leaks=0");  // the search for leaks needs ptrace
 }
 
 bool can_hit_test(FaultKind kind) {

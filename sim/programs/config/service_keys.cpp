@@ -17,14 +17,14 @@ namespace {
 
 constexpr std::string_view kUsedKeys =
     "command configs container_name depends_on deploy domainname entrypoint env_file environment "
-    "extra_hosts group_add healthcheck hostname image links mem_limit networks post_start profiles "
+    "extra_hosts group_add healthcheck hostname image init links mem_limit networks post_start "
+    "profiles "
     "restart scale secrets stdin_open stop_grace_period stop_signal tmpfs tty user volumes "
     "working_dir";
 // These concern the host or the build, or only take rights and resources from a container.
 constexpr std::string_view kIgnoredKeys =
     "annotations attach blkio_config build cap_add cap_drop cgroup_parent cpu_count cpu_percent "
-    "cpu_period cpu_quota cpu_shares cpus cpuset develop dns_opt expose init label_file labels "
-    "logging "
+    "cpu_period cpu_quota cpu_shares cpus cpuset develop dns_opt expose label_file labels logging "
     "mac_address mem_reservation mem_swappiness memswap_limit oom_kill_disable oom_score_adj "
     "pids_limit platform ports pull_policy read_only security_opt shm_size storage_opt sysctls "
     "ulimits";
@@ -151,6 +151,7 @@ class ServiceReader {
                     : restart.starts_with("on-failure")  ? Restart::kOnFailure
                                                          : Restart::kAlways;
     if (restart.find(':') != restart.npos) ignored.insert("the limit of restart");
+    rules.container.has_init = keys_["init"].is_on();
     rules.has_input = keys_["stdin_open"].is_on() || keys_["tty"].is_on();
     if (keys_["stop_grace_period"]) rules.stop_time = keys_["stop_grace_period"].span();
     service.stop_signal = keys_["stop_signal"].text();

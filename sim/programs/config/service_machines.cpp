@@ -126,7 +126,7 @@ Launch launch_of(const Replica& replica, const ImagePtr& image) try {
   launch.title = printable(service.name);
   ServiceRules& rules = *launch.service;
   const std::string host_name = service.host_name.empty() ? replica.name() : service.host_name;
-  rules.container = {host_name, "", {}, service.file_modes};
+  rules.container = {host_name, "", {}, service.file_modes, service.rules.container.has_init};
   rules.host_line = service.full_name.empty() ? host_name : service.full_name + " " + host_name;
   for (const auto& [name, address] : service.extra_hosts)
     rules.container.extra_hosts += fmt::format("{} {}\n", address, name);
@@ -137,6 +137,7 @@ Launch launch_of(const Replica& replica, const ImagePtr& image) try {
       refuse_service(service, "`post_start` needs a `command`");
     rules.post_start.emplace_back(service_start(service, hook, image, host_name)).arguments =
         *hook.words;
+    rules.post_start.back().leaves_children = true;
   }
   add_health_check(service, image->config.health, rules, launch);
   rules.stop_signal =

@@ -40,7 +40,6 @@ std::string set_up_test(const TestCommand& command, ClusterSetup& setup) {
 
   std::map<std::string, std::string> variables = usual_environment();
   variables["HOME"] = "/tmp";
-  variables["PYTHONFAULTHANDLER"] = "1";  // through which we learn where its threads stand
   variables["PWD"] = command.directory();
   for (const std::string& one : command.environment()) {
     if (std::string error = add_given_variable(one, variables); !error.empty()) return error;

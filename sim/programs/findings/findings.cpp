@@ -156,11 +156,14 @@ void Findings::call_vacuous(const std::string& why) {
 void Findings::conclude(RunResult& result) {
   result.warnings = warnings_;
   if (!failure_ && outlived_ && doubt_.empty()) fail_with(*outlived_);
+  // A known failure must not turn green what nobody could judge.
+  if (!doubt_.empty() && !is_decided()) {
+    failure_.reset();
+    oracles_.replace_violation(std::nullopt);
+  }
   if (failure_) {
     result.cycle = failure_->cycle;
     result.also = also_;
-    if (!doubt_.empty() && !is_decided())
-      remark("beside a known failure, a part of the history is undecided");
   } else if (!doubt_.empty()) {
     result.set_verdict(RunResult::Verdict::kUndecided, doubt_);
   } else if (!vacuity_.empty()) {

@@ -70,6 +70,10 @@ bool has_any(std::string_view text, std::span<const std::string_view> parts) {
                              [&](std::string_view part) { return small.find(part) != small.npos; });
 }
 
+bool says_any(const std::vector<std::string>& lines, std::span<const std::string_view> parts) {
+  return std::ranges::any_of(lines, [&](const std::string& line) { return has_any(line, parts); });
+}
+
 // Returns where the lines begin that lead to the end without a pause. A program has survived what
 // it has printed before these.
 size_t begin_of_last_words(const PrintedLines& lines, VirtualTime at) {
@@ -213,16 +217,54 @@ void Endings::Output::push(PrintedLine line) {
 }
 
 void Endings::add(int pid, VirtualTime at, std::string_view bytes) {
+  add({.kind = TextUse::Kind::kPrint, .pid = pid}, at, bytes);
+}
+
+void Endings::add(const TextUse& use, VirtualTime at, std::string_view bytes) {
   constexpr size_t kKeptBytesMax = 600;
-  Output& output = outputs_[pid];
+  Output& output = outputs_[use.pid];
   while (!bytes.empty()) {
     const size_t end = bytes.find('\n');
     output.rest.at = at;
     output.rest.text += bytes.substr(0, std::min(end, kKeptBytesMax - output.rest.text.size()));
     if (end == bytes.npos) return;
     output.push(std::exchange(output.rest, {}));
+    if (hints_at_dead_thread(output.lines.back().text)) {
+      const std::string_view program = use.program.substr(use.program.rfind('/') + 1);
+      suspicions_.try_emplace(use.pid, Suspicion{at, use.tid, printable(program)});
+    }
     bytes.remove_prefix(end + 1);
   }
+}
+
+std::map<int, VirtualTime> Endings::suspects() const {
+  std::map<int, VirtualTime> all;
+  for (const auto& [pid, suspicion] : suspicions_) all[pid] = suspicion.at + kMoment;
+  return all;
+}
+
+std::optional<Ending> Endings::dead_thread(int pid, const std::function<bool(int tid)>& lives) {
+  const auto taken = suspicions_.extract(pid);
+  if (!taken) return std::nullopt;
+  const Suspicion& suspicion = taken.mapped();
+  const PrintedLines& lines = outputs_[pid].lines;
+  for (const RuntimeReport& report : runtime_reports_in(lines)) {
+    using enum RuntimeReport::Thread;
+    const VirtualTime at = lines[std::min(report.end_line, lines.size()) - 1].at;
+    if (at < suspicion.at || report.thread == kLives ||
+        (report.thread == kMayCatch && lives(suspicion.tid)))
+      continue;
+    Ending end{.program = suspicion.program,
+               .how = "loses a thread",
+               .began_at = lines[report.first_line].at,
+               .scene = {at}};
+    take_report(report, end);
+    end.names_disk_error = says_any(end.message, kDiskErrorWords);
+    if (says_any(end.message, kDefects)) end.kind = Ending::Kind::kDefect;
+    if (!end.scene.stacks.empty()) add_part(end.symptom, top_frames_text(end.scene.stacks[0]));
+    return end;
+  }
+  return std::nullopt;
 }
 
 void Endings::on_hold(int pid, VirtualTime at, Duration length) {
@@ -243,6 +285,7 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool i
   for (size_t i = output.lines.size(); i-- > 0;)
     next_at = output.lines[i].at = std::min(output.lines[i].at, next_at);
   outputs_.erase(death.pid);
+  suspicions_.erase(death.pid);
   if (!output.rest.text.empty()) output.push(output.rest);
   const PrintedLines& lines = output.lines;
   const int signal = death.own_signal;
@@ -291,9 +334,7 @@ Ending Endings::classify(const Death& death, VirtualTime at, Stack stack, bool i
         (!end.is_crash() && at - one.at <= kShutdownTime && is_error_line(one.text));
     return is_reason && has_any(one.text, kDiskErrorWords);
   });
-  const auto names_defect = [](const std::string& one) { return has_any(one, kDefects); };
-  if (end.is_crash() && std::ranges::any_of(end.message, names_defect))
-    end.kind = Ending::Kind::kDefect;
+  if (end.is_crash() && says_any(end.message, kDefects)) end.kind = Ending::Kind::kDefect;
   if (!end.is_crash()) pass_on();
   if (end.symptom.empty()) end.symptom = parting_words(lines, at);
   if (!end.scene.stacks.empty()) add_part(end.symptom, top_frames_text(end.scene.stacks[0]));

@@ -3,7 +3,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -54,6 +56,11 @@ bool is_forced(const ProgramExit& exit);
 class Endings {
  public:
   void add(int pid, VirtualTime at, std::string_view bytes);
+  void add(const TextUse& use, VirtualTime at, std::string_view bytes);
+  // The processes that may have lost a thread, and when their reports will be complete.
+  std::map<int, VirtualTime> suspects() const;
+  // Ends the suspicion, and returns the death of a thread if it was right.
+  std::optional<Ending> dead_thread(int pid, const std::function<bool(int tid)>& lives);
   // A thread of the process is held from `at` on. That time must not age its last words, or a delay
   // before its exit would give the failure another name.
   void on_hold(int pid, VirtualTime at, Duration length);
@@ -70,7 +77,15 @@ class Endings {
     void push(PrintedLine line);
   };
 
-  std::map<int, Output> outputs_;  // by pid
+  // The first line that hints_at_dead_thread().
+  struct Suspicion {
+    VirtualTime at;
+    int tid;
+    std::string program;
+  };
+
+  std::map<int, Output> outputs_;        // by pid
+  std::map<int, Suspicion> suspicions_;  // the same
 };
 
 }  // namespace tally::sim

@@ -50,6 +50,7 @@ MachineOptions Program::options(SimDisk* disk) {
                         .has_harsh_disk = has_harsh_boot(env.params),
                         .processor_count = launch_.processor_count,
                         .memory_bytes = launch_.memory_bytes,
+                        .epoch_s = programs_.setup.epoch_s,
                         .yield_points = launch_.yield_points};
   programs_.setup.give_files(launch_, chosen);
   programs_.network.connect(chosen);
@@ -116,12 +117,12 @@ void Program::on_line(int descriptor, std::string_view line, const OutputWrites&
 void Program::on_text(const TextUse& use) {
   if (use.kind == TextUse::Kind::kPrint) {
     ++print_count_;
-    return endings_.add(use.pid, programs_.now(), use.bytes);
+    return endings_.add(use, programs_.now(), use.bytes);
   }
   if (!file_listener_) return;
   for (const LogFiles::Line& line : log_files_.take(use, recorder_)) {
     if (!use.is_printed && line.text != last_line_.first)
-      endings_.add(use.pid, programs_.now(), line.text + "\n");
+      endings_.add(use, programs_.now(), line.text + "\n");
     on_file_line(line);
   }
 }
@@ -182,7 +183,8 @@ Time Program::run(Time now) {
     programs_.findings.give_up(
         fmt::format("{}: {}", to_string(programs_.who(number_)), machine_.breakdown()));
   }
-  return next;
+  const std::optional<Duration> left = watch_threads();
+  return left ? std::min(next, now + *left) : next;
 }
 
 std::string Program::exit_text() const {

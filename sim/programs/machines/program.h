@@ -106,6 +106,11 @@ class Program {
   void on_file_line(const LogFiles::Line& line);
   void add_to_log(std::string_view line, const OutputWrites& writes, bool is_in_file);
   void on_death(const Death& death);
+  // Returns how long it waits for the rest of a report, if it does.
+  std::optional<Duration> watch_threads();
+  std::optional<Ending> dead_thread(int pid);
+  void place(Ending& end) const;
+  void report_dead_thread(const Ending& end);
   bool is_violent(const Death& death) const;
   VirtualTime end_began_at() const;
 

@@ -19,6 +19,36 @@ bool Program::is_violent(const Death& death) const {
   return death.exit->is_out_of_memory || death.ends_program || workers_.is_server(death.deeds);
 }
 
+void Program::place(Ending& end) const {
+  end.scene.node = number_;
+  for (Stack& stack : end.scene.stacks) stack.machine = to_string(programs_.who(number_));
+}
+
+// A test or a client has a verdict of its own.
+std::optional<Ending> Program::dead_thread(int pid) {
+  std::optional<Ending> end =
+      endings_.dead_thread(pid, [&](int tid) { return machine_.has_thread(tid); });
+  if (!end || number_ >= programs_.node_count() || programs_.setup.test == number_) return {};
+  place(*end);
+  return end;
+}
+
+void Program::report_dead_thread(const Ending& end) {
+  if (!crash_listener_(end)) programs_.findings.remark("the process " + end.text());
+}
+
+std::optional<Duration> Program::watch_threads() {
+  std::optional<Duration> left;
+  for (const auto& [pid, at] : endings_.suspects()) {
+    if (at > programs_.now()) {
+      left = std::min(left.value_or(Duration::max()), at - programs_.now());
+    } else if (const std::optional<Ending> end = dead_thread(pid)) {
+      report_dead_thread(*end);
+    }
+  }
+  return left;
+}
+
 void Program::on_death(const Death& death) {
   const bool is_of_node = number_ < programs_.node_count() && !death.is_of_command;
   if (death.own_signal != 0 ||
@@ -27,11 +57,13 @@ void Program::on_death(const Death& death) {
   // An Errand says how its command has ended.
   if (!death.exit || (death.is_of_command && death.own_signal == 0)) return;
   const bool needs_stack = death.own_signal != 0;
+  const std::optional<Ending> thread_end = dead_thread(death.pid);
   Ending end =
       endings_.classify(death, programs_.now(),
                         needs_stack ? machine_.stack_of(death.tid) : Stack(), is_violent(death));
-  end.scene.node = number_;
-  for (Stack& stack : end.scene.stacks) stack.machine = to_string(programs_.who(number_));
+  place(end);
+  if (thread_end && !end.is_crash() && (death.ends_program || workers_.is_server(death.deeds)))
+    report_dead_thread(*thread_end);
 
   if (!death.is_of_command)
     death.exit->has_failed() ? workers_.remember(death.deeds) : workers_.on_success(death.deeds);

@@ -67,6 +67,7 @@ MaybeReport rust_report_at(const PrintedLines& lines, size_t at) {
                        {},
                        has_part(head, "thread '") ? Proof::kOwnCode : Proof::kCodeSoon,
                        101};
+  if (has_part(head, "thread '")) report.thread = RuntimeReport::Thread::kMayCatch;
   if (head.ends_with(':')) report.message.push_back(line_at(lines, report.end_line++));
   return report;
 }
@@ -101,7 +102,8 @@ MaybeReport java_report_at(const PrintedLines& lines, size_t at) {
                        {part_between(head, "\" ")},
                        {"Java's thread " + thread, "as it throws"},
                        thread == "main" ? Proof::kOwnCode : Proof::kAnyEnd,
-                       1};
+                       1,
+                       RuntimeReport::Thread::kIsDead};
   read_java_trace(lines, report);
   return report;
 }
@@ -137,7 +139,10 @@ MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
   MaybeReport report = python_traceback_at(lines, at);
   if (!report) return report;
   const std::string top = report->stack.frames.empty() ? "" : report->stack.frames.back().function;
-  if (top == "_bootstrap_inner") report->proof = Proof::kAnyEnd;
+  if (top == "_bootstrap_inner") {
+    report->proof = Proof::kAnyEnd;
+    report->thread = RuntimeReport::Thread::kIsDead;
+  }
   const std::string next = line_at(lines, report->end_line + 1);
   const bool is_chained = next.starts_with("During handling of the above") ||
                           next.starts_with("The above exception was");
@@ -183,6 +188,11 @@ MaybeReport node_report_at(const PrintedLines& lines, size_t at) {
 }
 
 }  // namespace
+
+bool hints_at_dead_thread(std::string_view line) {
+  return line.starts_with("Exception in thread \"") || line.ends_with(", in _bootstrap_inner") ||
+         has_part(line, "panicked at ");
+}
 
 std::vector<RuntimeReport> runtime_reports_in(const PrintedLines& lines) {
   std::vector<RuntimeReport> all;

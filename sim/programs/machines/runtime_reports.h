@@ -31,7 +31,13 @@ struct RuntimeReport {
   };
   Proof proof = Proof::kOwnCode;
   int exit_code = 0;
+  // What it shows if the process goes on. Rust prints a panic before anybody can catch it.
+  enum class Thread : uint8_t { kLives, kIsDead, kMayCatch };
+  Thread thread = Thread::kLives;
 };
+
+// Returns true if the line may be a part of a report whose thread does not live.
+bool hints_at_dead_thread(std::string_view line);
 
 // In the order of the lines.
 std::vector<RuntimeReport> runtime_reports_in(const PrintedLines& lines);

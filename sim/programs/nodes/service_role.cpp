@@ -9,12 +9,27 @@
 #include "core/check.h"
 #include "core/text.h"
 #include "sim/world/fault_runner.h"
+#include "sim/world/sim_tcp.h"
 
 namespace tally::sim {
+namespace {
+
+// As in moby's restartmanager: a start has succeeded after this time, and until then pauses double.
+constexpr Duration kGoodLife = ms(10'000);
+constexpr Duration kPauseMin = ms(100);
+constexpr Duration kPauseMax = ms(60'000);
+
+}  // namespace
 
 ServiceRole::ServiceRole(Programs& programs, NodeRecords& records, uint32_t number)
     : ServerRole(programs, records, number) {
   if (program_.launch().probe) health_.emplace(programs, program_);
+  set_interface(false);
+}
+
+// The commands of a template keep their container alive.
+void ServiceRole::set_interface(bool is_there) {
+  env_.tcp->set_interface(number(), is_there || rules_.runs_commands);
 }
 
 std::string ServiceRole::name() const { return printable(programs_.setup.host_name(number())); }
@@ -52,7 +67,10 @@ void ServiceRole::run_node() {
 
 void ServiceRole::start_program() {
   CHECK(!has_finished(), "a finished service never starts again");
+  CHECK(!is_backing_off(), "a service starts before its pause is over");
   stage_ = Stage::kRunning;
+  is_between_jobs_ = false;
+  set_interface(true);
   ServerRole::start_program();
   if (!rules_.has_input) program_.machine().close_input();
   begin_hook(0);
@@ -78,6 +96,7 @@ bool ServiceRole::is_up() const {
 }
 
 bool ServiceRole::has_reached(Goal goal) const {
+  if (goal == Goal::kUp && is_between_jobs_ && !needs_health()) return true;
   // `setup` may be what makes it healthy.
   const bool lacks_health = goal == Goal::kUp && !programs_.setup.setup && !has_passed();
   return !lacks_health && ServerRole::has_reached(goal);
@@ -124,9 +143,7 @@ Duration ServiceRole::extra_recovery_time() const {
 }
 
 Duration ServiceRole::settling_time() const {
-  // Docker counts a start as successful after this time.
-  constexpr Duration kDockerTime = ms(10'000);
-  return std::max(start_time(), std::min(kDockerTime, programs_.setup.recovers_within / 3));
+  return std::max(start_time(), std::min(kGoodLife, programs_.setup.recovers_within / 3));
 }
 
 FailureText ServiceRole::complaint() const {
@@ -179,6 +196,8 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
         fmt::format("{} {}, and `restart` starts it again", name(), exit_text()));
     // `restart: always` may well repeat a job. But a server that serves no more has failed.
     const std::optional<VirtualTime> served_at = program_.recorder().accepted_at();
+    is_between_jobs_ = !exit.has_failed() && !served_at;
+    back_off();
     return count_restart(exit.has_failed() || (served_at && *served_at < programs_.now() - age()));
   }
   report_exit(
@@ -187,6 +206,19 @@ void ServiceRole::judge_own_exit(const ProgramExit& exit) {
           : FailureText::sentence(
                 "It has never been healthy. A server must stay in the foreground, and a job "
                 "needs `healthcheck: {disable: true}`"));
+}
+
+void ServiceRole::back_off() {
+  pause_ = age() >= kGoodLife ? kPauseMin : std::clamp(2 * pause_, kPauseMin, kPauseMax);
+  restarts_at_ = programs_.now() + pause_;
+}
+
+Duration ServiceRole::restart_delay() const {
+  return is_backing_off() ? restarts_at_ - programs_.now() : ServerRole::restart_delay();
+}
+
+Duration ServiceRole::next_pause() const {
+  return has_node() && age() >= kGoodLife ? Duration(0) : std::min(2 * pause_, kPauseMax);
 }
 
 bool ServiceRole::is_job_done() {
@@ -233,6 +265,9 @@ void ServiceRole::destroy_node() {
 
 void ServiceRole::on_end() {
   if (!rests()) longest_life_ = std::max(longest_life_, age());
+  // Whoever starts a container by hand begins anew.
+  if (!is_backing_off()) pause_ = Duration(0);
+  set_interface(false);
   hook_.reset();
   if (health_) health_->on_end();
   kill_commands();

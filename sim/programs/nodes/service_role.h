@@ -34,6 +34,8 @@ class ServiceRole final : public ServerRole {
   // The boot is out of time. From now on, a check that has never passed, and that no service waits
   // for, is only a remark.
   void give_up_on_health();
+  // If Docker keeps restarting it, returns the longest pause that may come next.
+  Duration next_pause() const;
   uint64_t move_count() const { return move_count_; }
 
   // The base classes explain the following functions.
@@ -41,6 +43,8 @@ class ServiceRole final : public ServerRole {
   void check() override;
   bool has_finished() const override { return stage_ == Stage::kFinished; }
   Duration extra_recovery_time() const override;
+  Duration restart_delay() const override;
+  bool is_backing_off() const override { return programs_.now() < restarts_at_; }
   bool begin_fault(const Fault& fault) override;
   void end_fault(const Fault& fault) override;
   bool is_up() const override;
@@ -72,6 +76,8 @@ class ServiceRole final : public ServerRole {
   bool has_been_healthy() const { return health_ && health_->has_ever_passed(); }
   bool needs_health() const { return health_ && (has_been_healthy() || !has_given_up_on_health_); }
   void move();
+  void set_interface(bool is_there);
+  void back_off();
   void begin_hook(size_t position);
   // The program has exited with 0. Returns true if that finishes the service.
   bool is_job_done();
@@ -88,7 +94,10 @@ class ServiceRole final : public ServerRole {
   bool has_given_up_on_health_ = false;
   int moving_fault_count_ = 0;
   uint64_t move_count_ = 0;
-  Duration longest_life_{0};  // of those that have ended
+  Duration pause_{0};  // before its last restart by `restart`
+  VirtualTime restarts_at_{};
+  bool is_between_jobs_ = false;  // it has succeeded, and `restart` will repeat it
+  Duration longest_life_{0};      // of those that have ended
   size_t hook_position_ = 0;
   std::optional<Errand> hook_;  // the command of `post_start` that has not succeeded yet
   std::list<std::pair<OnEnd, Errand>> commands_;

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <ranges>
 #include <tuple>
 
 #include "core/check.h"
@@ -241,6 +242,43 @@ TestVerdict TestRole::verdict_of(const TestReport& report) const {
                              .why_late = why_late()});
 }
 
+// A log line of Go looks like a failed check, so only one that the run without faults lacks counts.
+void TestRole::doubt_overshadowed(const TestReport& report) {
+  result_.logged = report.logged;
+  for (const FailedTest& test : report.overshadowed) {
+    if (calm_ == nullptr || calm_->logged.contains(test.log_name())) continue;
+    const std::string text =
+        fmt::format("{} may fail too. Only with faults, it says: {}", clause_from(test.name),
+                    LogQuote(test.reason.back()).symptom());
+    programs_.findings.remark(text);
+    programs_.findings.doubt(text);
+  }
+}
+
+void TestRole::remark_on_made_up() {
+  std::string asked;
+  for (const auto& [what, is_asked_for] : program_.machine().made_up()) {
+    if (is_asked_for) add_to_list(asked, ", ", what);
+  }
+  if (!asked.empty()) programs_.findings.remark("the test asks for what is made up: " + asked);
+}
+
+std::string TestRole::differences_from_shell() const {
+  const ClusterSetup& setup = programs_.setup;
+  const bool is_command = !setup.own_folder.empty();
+  std::string text = fmt::format(
+      "Unlike in a shell, the date is {} ({} sets it), and your variables are dropped{}",
+      setup.date, is_command ? "--date" : "the field `date`",
+      is_command ? " (--env passes one)" : "");
+  const auto add = [&](const char* title, const auto& all) {
+    if (!all.empty())
+      text += fmt::format(". {}: {}", title, fmt::join(std::views::keys(all), ", "));
+  };
+  add("It was refused", program_.machine().refusals());
+  add("Its calls got made-up answers for", program_.machine().made_up());
+  return text;
+}
+
 // A test that was not written for faults fails by them, however right the servers are.
 void TestRole::explain(Finding& finding) const {
   const ClusterSetup& setup = programs_.setup;
@@ -285,7 +323,10 @@ void TestRole::judge(TestVerdict verdict) {
   for (const std::string& remark : verdict.remarks) programs_.findings.remark(remark);
   programs_.findings.call_vacuous(verdict.vacuity);
   result_.is_cut_short = verdict.is_cut_short;
-  result_.skipped_count = attempt_->output.report().skipped_count;
+  const TestReport report = attempt_->output.report();
+  result_.skipped_count = report.skipped_count;
+  doubt_overshadowed(report);
+  remark_on_made_up();
   std::vector<Finding>& findings = verdict.findings;
   for (const Finding& finding : findings) result_.failed.insert(fingerprint_of_test(finding));
   set_doubtful_aside(findings);
@@ -297,7 +338,11 @@ void TestRole::judge(TestVerdict verdict) {
   const auto is_known = [&](const Finding& one) { return programs_.findings.is_known(one); };
   if (verdict.unread && !findings.empty() && std::ranges::all_of(findings, is_known))
     findings = {*verdict.unread};
-  for (Finding& finding : findings) explain(finding);
+  for (Finding& finding : findings) {
+    const bool is_broken = fails_without_faults(finding) && (calm_ || programs_.spec.plan.empty());
+    explain(finding);
+    if (is_broken) finding.message += FailureText::sentence(differences_from_shell());
+  }
   programs_.findings.report_independent(findings);
 }
 

@@ -66,6 +66,9 @@ class TestRole final : public ProcessHost {
   TestVerdict verdict_of(const TestReport& report) const;
   void end_load();
   void judge(TestVerdict verdict);
+  void doubt_overshadowed(const TestReport& report);
+  void remark_on_made_up();
+  std::string differences_from_shell() const;
   void explain(Finding& finding) const;
   std::string why_late() const;
   bool fails_without_faults(const Finding& finding) const;

@@ -2,6 +2,7 @@
 // follow it. Without -test.v, Go names only the tests that fail.
 #include <set>
 
+#include "sim/explain/program_log.h"
 #include "sim/programs/runners/places.h"
 #include "sim/programs/runners/runner_reader.h"
 
@@ -20,6 +21,7 @@ class GoReader : public RunnerReader {
     } else if (!read_announcement(line, results) && !read_verdict(line, results) &&
                !read_end(line, results)) {
       read_panic(line, indent, results);
+      if (stage_ == Stage::kResting && !results.failed.empty()) read_epilogue(line, results);
     }
   }
 
@@ -133,12 +135,14 @@ class GoReader : public RunnerReader {
     passed_leaf_ = passed;
     if (failed.empty() && passed.empty()) ++results.skipped_count;
     FailedTest messages = results.running.take(name);
+    results.note_log(messages);
     turn_to(failed, /*has_failed=*/!failed.empty());
     if (failed.empty()) return true;
     // A subtest fails its parents, whose verdicts come first.
     const std::string_view kept = name.substr(0, kKeptBytesMax);
     for (size_t end = kept.find('/'); end != kept.npos; end = kept.find('/', end + 1)) {
-      results.failed.take(kept.substr(0, end));
+      const FailedTest parent = results.failed.take(kept.substr(0, end));
+      if (is_verbose_ && !parent.place.empty()) results.overshadowed.insert(parent);
     }
     FailedTest& test = results.fail(name);
     test.reason = std::move(messages.reason);
@@ -174,6 +178,14 @@ class GoReader : public RunnerReader {
       return false;
     }
     return true;
+  }
+
+  // TestMain() may check for leaks after the tests, and can then only repeat their exit code.
+  static void read_epilogue(std::string_view line, Results& results) {
+    if (!is_error_line(line)) return;
+    const FailedTest test{"TestMain", {std::string(line)}, results.now, shape_of_line(line)};
+    results.overshadowed.insert(test);
+    results.note_log(test);
   }
 
   void read_panic(std::string_view line, size_t indent, Results& results) {

@@ -54,6 +54,9 @@ class TestList {
 
 struct Results {
   FailedTest& fail(std::string_view name) { return failed.add(name, now); }
+  void note_log(const FailedTest& test) {
+    if (!test.place.empty() && logged.size() < kTestCountMax) logged.insert(test.log_name());
+  }
   // A script may start several runners. It is empty only if all of them are.
   void note_run(bool is_empty) { (is_empty ? has_empty_run : has_tests) = true; }
 
@@ -61,6 +64,8 @@ struct Results {
   std::string runner = {};  // "" stands for the name in the table of runners
   TestList failed = {};
   TestList retried = {};  // may include tests that have failed in the end
+  TestList overshadowed = {};
+  std::set<std::string> logged = {};
   TestList running{kTestCountMax};
   uint64_t passed_count = 0;
   uint64_t skipped_count = 0;

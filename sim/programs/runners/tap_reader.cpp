@@ -14,6 +14,13 @@ namespace {
 class TapReader : public RunnerReader {
  public:
   void read(std::string_view line, size_t indent, Results& results) override {
+    // Go's last line shows that what looked like a plan was a range in a log.
+    if (line == "PASS" && stage_ == Stage::kGuessed && !has_sure_result_ && run_count_ == 0) {
+      planned_count_.reset();
+      results.may_hide_passes = true;
+      stage_ = Stage::kDone;
+      return;
+    }
     read_line(line, indent, results);
     if (stage_ == Stage::kDone) return;
     const bool is_due =

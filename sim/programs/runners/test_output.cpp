@@ -79,6 +79,8 @@ void add_up(const Results& part, Results& sum) {
   if (sum.runner.empty() && !says_nothing(part)) sum.runner = part.runner;
   for (const FailedTest& test : part.failed.all()) sum.failed.insert(test);
   for (const FailedTest& test : part.retried.all()) sum.retried.insert(test);
+  for (const FailedTest& test : part.overshadowed.all()) sum.overshadowed.insert(test);
+  sum.logged.insert(part.logged.begin(), part.logged.end());
   for (const FailedTest& test : part.running.all()) sum.running.insert(test);
   sum.passed_count += part.passed_count;
   sum.skipped_count += part.skipped_count;
@@ -169,7 +171,9 @@ TestReport report_of(const Results& results) {
       .cached_count = results.cached_count,
       .unread_failure_count = results.failure_total,
       .lacks_last_line = results.lacks_last_line,
-      .has_sure_failure = results.has_sure_failure};
+      .has_sure_failure = results.has_sure_failure,
+      .overshadowed = results.overshadowed.all(),
+      .logged = results.logged};
   for (const FailedTest& test : results.failed.all()) report.failed.push_back(presentable(test));
   for (const FailedTest& test : results.retried.all()) {
     if (results.failed.find(test.name) == nullptr && results.running.find(test.name) == nullptr)

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,8 @@ struct FailedTest {
   // vary: "does not end" for the runner's own timeout, or "crashes".
   std::string how = {};
   bool is_nested = false;  // It is a test of a runner that ctest has started.
+
+  std::string log_name() const { return name + " " + place; }
 };
 
 struct TestReport {
@@ -54,6 +57,10 @@ struct TestReport {
   bool lacks_last_line = false;
   // False if all of `failed` may be mere log lines, or the output of a test that tests a runner.
   bool has_sure_failure = false;
+  // These may have failed too, but the runner says no more than for one in `failed`.
+  std::vector<FailedTest> overshadowed = {};
+  // The name and the place of each test that would be among those, had another one failed.
+  std::set<std::string> logged = {};
 };
 
 class TestOutput {

@@ -185,6 +185,27 @@ void focus_on_quoted_error(const std::vector<TraceLine>& lines, const FailureTex
   }
 }
 
+// The guilty server may say only one line, long before anything else fails. So each one's first
+// error stays, and its first since the newest fault that it has complained after.
+void keep_first_errors(const std::vector<TraceLine>& lines, std::optional<Who> test,
+                       std::vector<Interest>& interests) {
+  struct Errors {
+    size_t first;
+    size_t newest;
+  };
+  std::map<Who, Errors> all;
+  std::optional<size_t> fault;
+  for (size_t i = 0; i < lines.size(); ++i) {
+    const TraceLine& line = lines[i];
+    if (line.is_fault() && !line.targets.empty()) fault = i;
+    if (!fault || !is_error(line) || line.who.kind != Who::kNode || line.who == test) continue;
+    Errors& errors = all.try_emplace(line.who, Errors{i, i}).first->second;
+    if (errors.newest < *fault) errors.newest = i;
+  }
+  for (const auto& [who, errors] : all)
+    interests[errors.first] = interests[errors.newest] = Interest::kEssential;
+}
+
 std::vector<bool> most_interesting(const std::vector<Interest>& interests, size_t count_max) {
   constexpr int kRoutineMax = 4;
   std::vector<bool> is_shown(interests.size());
@@ -257,13 +278,14 @@ void add_removals(const RunResult& result, std::vector<TraceLine> all, bool is_s
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
                                      const std::function<bool(const TraceLine&)>& is_involved,
                                      size_t count_max, const FailureText& verdict,
-                                     std::optional<VirtualTime> ready_at) {
+                                     std::optional<VirtualTime> ready_at, std::optional<Who> test) {
   std::ranges::stable_sort(
       lines, {}, [](const TraceLine& line) { return std::pair(line.event, !line.is_fault()); });
   if (count_max == 0) return lines;
   std::vector<Interest> interests = interests_of(lines, is_involved, ready_at.has_value());
   if (ready_at > VirtualTime()) hide_boot(lines, *ready_at, interests);
   focus_on_quoted_error(lines, verdict, interests);
+  keep_first_errors(lines, test, interests);
   weigh_faults(lines, interests);
   return short_lines(lines, most_interesting(interests, count_max));
 }
@@ -290,8 +312,10 @@ Outline outline_of_programs(const RunResult& result, const Story& story, size_t 
     });
   };
   const bool has_servers = !result.test || result.programs.size() > 1;
-  lines = program_story(std::move(lines), is_involved, line_count_max, result.violation->message,
-                        has_servers ? std::optional(VirtualTime(result.test_begin)) : std::nullopt);
+  lines =
+      program_story(std::move(lines), is_involved, line_count_max, result.violation->message,
+                    has_servers ? std::optional(VirtualTime(result.test_begin)) : std::nullopt,
+                    result.test ? std::optional(Who::node(result.test->node + 1)) : std::nullopt);
   if (line_count_max > 0) {
     drop_idle_phases(result.violation->oracle, story, lines);
     join_requests(result.requests, lines);

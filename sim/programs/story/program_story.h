@@ -18,7 +18,8 @@ namespace tally::sim {
 std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
                                      const std::function<bool(const TraceLine&)>& is_involved,
                                      size_t count_max, const FailureText& verdict = {},
-                                     std::optional<VirtualTime> ready_at = VirtualTime());
+                                     std::optional<VirtualTime> ready_at = VirtualTime(),
+                                     std::optional<Who> test = std::nullopt);
 
 // See Subject::outline.
 Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max);

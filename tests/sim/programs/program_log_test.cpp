@@ -136,5 +136,18 @@ TEST(ProgramStory, KeepsTheErrorThatTheVerdictQuotes) {
               Contains("| error: log"));
 }
 
+TEST(ProgramStory, KeepsTheFirstErrorOfEachServerAmongThoseOfTheTest) {
+  std::vector<TraceLine> lines = {told(1, {Who::kFault}, "pause"), printed(2, 1, "error: timeout"),
+                                  printed(3, 2, "error: no reply")};
+  lines[0].targets = {2};
+  for (uint64_t event = 4; event < 100; ++event)
+    lines.push_back(printed(event, 3, "error: " + std::string(event, 'x')));
+  const auto none = [](const TraceLine& /*line*/) { return false; };
+  const auto story = story_texts(program_story(lines, none, 4, {}, VirtualTime(), Who::node(3)));
+  EXPECT_THAT(story, Contains("| error: timeout"));
+  EXPECT_THAT(story, Contains("| error: no reply"));
+  EXPECT_THAT(story, testing::Not(Contains("| error: xxxx")));
+}
+
 }  // namespace
 }  // namespace tally::sim
