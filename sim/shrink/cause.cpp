@@ -15,8 +15,11 @@ namespace {
 std::string time_of_day_text(int64_t jump_ms) {
   constexpr int64_t kDayMs = 86'400'000;
   const int64_t ms = (jump_ms % kDayMs + kDayMs) % kDayMs;
-  return fmt::format("{:02}:{:02}:{:02}.{:03} UTC", ms / 3'600'000, ms / 60'000 % 60,
-                     ms / 1000 % 60, ms % 1000);
+  const std::string days =
+      jump_ms < kDayMs ? ""
+                       : ", " + counted(static_cast<uint64_t>(jump_ms / kDayMs), "day") + " later";
+  return fmt::format("{:02}:{:02}:{:02}.{:03} UTC{}", ms / 3'600'000, ms / 60'000 % 60,
+                     ms / 1000 % 60, ms % 1000, days);
 }
 
 }  // namespace

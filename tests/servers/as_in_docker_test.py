@@ -29,6 +29,10 @@ class AsInDocker(ProjectTest):
             self.assertEqual(self.said(fault("STOP", 100))[0] == "1", not has_init)
             self.assertEqual("does not end within stop_grace_period" in self.text, not has_init)
 
+    def test_an_init_passes_signals_on(self):
+        self.project(app=staying("trap 'echo reloads' HUP; kill -HUP 1", init=True))
+        self.assertEqual(self.said(), ["reloads"])
+
     def test_a_service_gets_no_variables_of_the_simulator(self):
         self.project(app=staying('echo "<$PYTHONUNBUFFERED$NO_COLOR$LANG$TZ$ASAN_OPTIONS>"'))
         self.assertEqual(self.said(), ["<>"])
@@ -52,6 +56,10 @@ class AsInDocker(ProjectTest):
             "[ -e /mark ] && exit 1; : >/mark", restart="always"))
         self.said(fault("KILL", 100), codes=(1,))
         self.assertIn("and one more restart) after the last fault", " ".join(self.text.split()))
+
+    def test_without_other_signs_a_restart_must_last_ten_seconds(self):
+        self.project(app=staying("[ -e /mark ] && sleep 6 && exit 1; : >/mark", restart="always"))
+        self.said(fault("KILL", 100), codes=(1,))
 
     def test_what_post_start_leaves_goes_on(self):
         hook = once("(sleep 1; echo late >/proc/1/fd/1) &")

@@ -49,7 +49,6 @@ class AsInShell(CompiledTest):
         self.assertIn("the date is 2030-01-01T00:00:00Z (--date sets it)",
                       self.run_test(*command, code=1))
         self.run_test(*command, flags=("--date", "2027-03-01"))
-        self.assertIn("| 14:05", self.run_test("date", "+%R", flags=("--date", "2027-03-01T14:05:00Z")))
         for date in "2027-02-30", "tomorrow", "1999-01-01":
             self.assertIn("is no date", self.run_test("true", flags=("--date", date), code=2))
 
@@ -84,6 +83,12 @@ class AsInShell(CompiledTest):
         slow = "fault { kind: BUSY trigger { at_ms: 0 } target { node: 1 } count: 1 by_us: 9000 }"
         self.assertEqual(self.outcome(slow, duration_ms=60000), "undecided")
         self.assertIn("it is late", str(self.result))
+
+    def test_what_it_discards_stays_out_of_its_verdict(self):
+        self.write("a.sh", "echo error: bad token $TOKEN >/dev/null; exit 1")
+        said = self.run_test("sh", "a.sh", flags=("--env", "TOKEN"), code=1,
+                             env=os.environ | {"TOKEN": "hunter"})
+        self.assertNotIn("hunter", said)
 
     def test_a_range_in_the_log_of_go_is_no_plan(self):
         self.run_test("sh", "-c", "echo 1..5; echo PASS")

@@ -175,7 +175,7 @@ class CauseTest(CompiledTest):
                       self.sim("run", "late.txtpb", "--", "./server", codes=(1,)))
 
     def test_the_clock_and_random_numbers_are_no_race(self):
-        clock = (r"CLOCK  .* set to \d\d:\d\d:\d\d\.99\d UTC"
+        clock = (r"CLOCK  .* set to \d\d:\d\d:\d\d\.99\d UTC(,\s+\d+\s+days?\s+later)?"
                  + ", and in 0 of 40 when it starts at midnight".replace(" ", r"\s+"))
         for body, cause in ((SECOND, clock), (RANDOM, r"RANDOM  the test fails in 40 of 40")):
             output = self.told(body)

@@ -145,7 +145,7 @@ class LifeTest(ProjectTest):
         self.assertIn("a process crashes", self.error(1))
 
     def test_a_healthy_service_is_watched_after_its_restart(self):
-        self.project(web=staying("[ -e /was ] && sleep 2 && kill -SEGV $$; :>/was",
+        self.project(web=staying("[ -e /was ] && sleep 2 && (kill -SEGV $BASHPID); :>/was",
                                  healthcheck={"test": ["CMD", "ls"], "interval": "100ms"}))
         self.said(fault("KILL", 1900, more="duration_ms: 9000"), codes=(1,))
         self.assertIn("a process crashes", self.text)
@@ -159,12 +159,12 @@ class LifeTest(ProjectTest):
         self.project(web=staying("[ -e /was ] && exit 1; :>/was", restart="always"))
         self.said(hit("KILL"), codes=(1,))
         times = [int(at) for at in re.findall(r"(\d+)\.\d+ ms  n1 +starts", self.text)]
-        pauses = {later - at for at, later in zip(times[9:], times[10:])}
-        self.assertEqual({round(pause, -2) for pause in pauses}, {500})
+        pauses = [round(later - at, -2) for at, later in zip(times[1:], times[2:])]
+        self.assertEqual(pauses, [100 << count for count in range(10)] + [60_000])
 
     def test_each_start_numbers_its_processes_anew(self):
-        self.project(web=staying("echo $$ $(cat /pid 2>/dev/null); echo $$ >/pid"))
-        self.assertEqual(self.said(hit("KILL")), ["100", "100 100"])
+        self.project(web=staying("(echo $$ $BASHPID)"))
+        self.assertEqual(self.said(hit("KILL")), ["1 101", "1 101"])
 
     def test_root_can_choose_another_root(self):
         self.images({"jail/" + name: content for name, content in programs("sh", "cat").items()}

@@ -166,7 +166,7 @@ class GrowthTest(ToyTest):
             self.assertLess(len(set(keys)), 50)
             read.update(keys)
         self.assertEqual(len(read), 200)
-        self.assertIn("lost", self.outcome("", *load))
+        self.assertIn("lost", self.outcome("", *load, "--set", "boot_seed=0"))
         self.assertIn("k10077", self.result["violation"]["message"])
 
     def test_a_load_that_fails_is_no_violation_and_no_work(self):

@@ -6,15 +6,17 @@ from simulated import testing
 from toys import fault
 
 SERVER = """
-    import threading, traceback
-    def compact():
-        time.sleep(0.2)
-        %s
-    threading.Thread(target=compact).start()
-    serve(register)
+import _thread, os, threading, time, traceback
+def compact():
+    time.sleep(0.2)
+    %s
+%s
+print("is up")
+time.sleep(999)
 """
 PRINTS = """
-void* work(void* goes_on) { usleep(100000); fputs("%s", stderr); if (goes_on) pause(); }
+void* work(void* goes_on) { usleep(100000); fputs("%s", stderr); usleep(250000);
+  if (goes_on) pause(); }
 int main(int count) {
   pthread_t thread;
   pthread_create(&thread, 0, work, (void*)(long)(count > 1));
@@ -24,13 +26,16 @@ int main(int count) {
 
 
 class DeadThreads(CompiledTest):
-    def thread(self, body, top=""):
-        self.python(SERVER % body, 'model: "register" operations: ["read", "write"] ' + top)
+    def thread(self, body, start="threading.Thread(target=compact).start()"):
+        self.write("server.py", SERVER % (body, start))
+        self.alone("/usr/bin/python3 -S {here}/server.py")
 
     def test_python(self):
         self.thread("[][0]")
         self.assertRegex(self.outcome(), "a process crashes: IndexError.*: in compact")
         self.assertIn("loses a thread", self.result["violation"]["message"])
+        self.thread("[][0]", "_thread.start_new_thread(compact, ())")
+        self.assertIn("a process crashes: IndexError", self.outcome())
 
     def test_a_logged_exception_is_none(self):
         self.thread("exec('try: [][0]\\nexcept IndexError: traceback.print_exc()')")

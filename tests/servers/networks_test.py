@@ -119,7 +119,7 @@ class AddressesTest(ProjectTest):
     def test_a_service_moves_only_when_it_restarts(self):
         watcher = staying(IP + "sleep 3.5; ip a; :<>/dev/tcp/172.18.0.2/1")
         kills = fault("KILL", 9) + fault("STOP", 200)
-        self.project(a=staying(IP + "ip a"), b=watcher)
+        self.project(a=staying(IP + "ip a", init=True), b=watcher)
         self.assertEqual(self.said(MOVE)[:2], ["172.18.0.2"] * 2)
         self.assertEqual(self.said(kills)[:4], ["172.18.0.2"] * 4)
         first, second, third, seen, *_ = self.said(MOVE + kills, "--set", "duration_ms=5000")
@@ -127,7 +127,7 @@ class AddressesTest(ProjectTest):
         self.assertRegex(self.text, r" 650\d\.\d+ ms  n2 +\| .*No route to host")
         for fields, keys in [("", {"networks": {"default": {"ipv4_address": "172.18.0.2"}}}),
                              ('action { name: "a" run: "ls {ip1}" }', {})]:
-            self.project(fields, a=staying(IP + "ip a", **keys), b=watcher)
+            self.project(fields, a=staying(IP + "ip a", init=True, **keys), b=watcher)
             self.assertEqual(self.said(MOVE + kills)[:4], ["172.18.0.2"] * 4)
 
     def test_a_move_in_a_full_subnet_counts_as_no_effect(self):

@@ -153,7 +153,7 @@ class Failures(OwnTest):
         self.assertIn("the test does not end", self.shell("sleep 9999", codes=(1,)))
 
     def test_a_hang_beside_a_failure_shows_the_lines_of_python(self):
-        self.write("a.py", "import threading\nprint('--- FAIL: TestA (0s)')\n"
+        self.write("a.py", "import threading\nprint('--- FAIL: TestA (0s)', flush=True)\n"
                            "def wait(): threading.Event().wait()\nwait()")
         output = self.sim(*CALM, "--", "/usr/bin/python3", "-S", "a.py", codes=(1,))
         for text in "TestA fails", "also: the test does not end", "wait (a.py:3)":

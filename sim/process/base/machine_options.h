@@ -78,8 +78,9 @@ struct TextUse {
   std::string_view program = {};
   std::string path = {};  // of a regular file, except for kPrint
   std::string_view bytes = {};
-  bool is_stderr = false;   // the file is that of the descriptor 2
-  bool is_printed = false;  // so kPrint has had these bytes
+  bool is_stderr = false;     // the file is that of the descriptor 2
+  bool is_printed = false;    // so kPrint has had these bytes
+  bool is_discarded = false;  // for kPrint: it goes to /dev/null
   int tid = 0;
 };
 

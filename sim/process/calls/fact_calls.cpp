@@ -59,10 +59,11 @@ void add_fact_calls(CallTable& table) {
   });
 
   // Only one thread runs at a time, so every call is a barrier.
-  table.add("membarrier",
-            [](const Call&, int command) { return command == MEMBARRIER_CMD_QUERY ? 0x7f : 0; });
-  // Nothing is swapped.
-  table.add("mlock mlock2 munlock mlockall munlockall", [](const Call&) { return 0; });
+  table.add("membarrier", [](const Call&, uint32_t command) {
+    constexpr uint32_t kAll = 0x7f;
+    require(command <= kAll && (command & (command - 1)) == 0, EINVAL);
+    return command == MEMBARRIER_CMD_QUERY ? kAll : 0;
+  });
 
   // These need more than the root of a container on many real machines too.
   table.add(

@@ -54,7 +54,7 @@ int64_t write_buffers(const Call& call, int number, const Buffers& buffers, int6
       call.kernel.policies().orders_file_times && file->inode && is_bytecode(*file->inode);
   std::string bytes = buffers.gather(call, /*is_hashed=*/!has_times);
   if (number == 1 || number == 2)
-    call.kernel.tell_use(TextUse::Kind::kPrint, call.process, nullptr, number, bytes);
+    call.kernel.tell_use(TextUse::Kind::kPrint, call.process, file->inode, number, bytes);
   if (is_plain_device(*file) || (offset == kAtPosition && file->type() != S_IFREG)) {
     return write_all(call, file, std::move(bytes), 0,
                      [file](auto rest) { return file->write(rest); });
@@ -240,7 +240,8 @@ void add_io_calls(CallTable& table) {
   table.add("fsync", [](const Call& call, int number) { return sync_file(call, number, false); });
   table.add("fdatasync",
             [](const Call& call, int number) { return sync_file(call, number, true); });
-  table.add("syncfs", [](const Call& call) {
+  table.add("syncfs", [](const Call& call, int number) {
+    call.file(number);
     return call.wait_for_disk(call.begin_sync(nullptr, {}, nullptr, 0));
   });
   // As on Linux, this call never fails. Only a later sync of a file tells of its error.

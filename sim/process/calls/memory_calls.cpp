@@ -97,6 +97,7 @@ int64_t sys_madvise(const Call& call, Address address, size_t size, uint32_t adv
     case MADV_WIPEONFORK:
     case MADV_KEEPONFORK: return call.task.inject(SYS_madvise, {address, size, advice});
     case MADV_REMOVE: return -EOPNOTSUPP;
+    case MADV_WILLNEED: return size == 0 || mapping_at(call, address) ? 0 : -ENOMEM;
     default: return advice <= 23 ? 0 : -EINVAL;  // mere hints
   }
 }
@@ -122,6 +123,11 @@ void add_memory_calls(CallTable& table) {
   table.add("msync", sys_msync);
   table.add("madvise", sys_madvise);
   table.add("mincore", sys_mincore);
+  // Nothing is swapped.
+  table.add("mlockall munlockall", [](const Call&) { return 0; });
+  table.add("mlock mlock2 munlock", [](const Call& call, Address address, size_t size) {
+    return size == 0 || mapping_at(call, address - address % kPageBytes) ? 0 : -ENOMEM;
+  });
   table.add("memfd_create", sys_memfd_create);
 }
 

@@ -250,8 +250,9 @@ int64_t sys_prctl(const Call& call, int option, uint64_t value, uint64_t size) {
     case PR_GET_CHILD_SUBREAPER: return call.give(value, int{call.process.adopts_orphans});
     case PR_SET_KEEPCAPS:
       if (user.uid.effective == 0) user.keeps_capabilities = value != 0;
+      call.process.settings[PR_GET_KEEPCAPS] = value != 0 ? 1 : 0;
       return 0;
-    case PR_GET_KEEPCAPS: return int{user.keeps_capabilities};
+    case PR_GET_KEEPCAPS: return call.process.settings[PR_GET_KEEPCAPS];
     case PR_CAPBSET_DROP:
     case PR_SET_SECUREBITS:
       require(user.is_privileged(), EPERM);

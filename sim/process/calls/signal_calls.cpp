@@ -102,6 +102,11 @@ int64_t sys_sigtimedwait(const Call& call, Address set, Address out, Address tim
 }
 
 int signal_processes(const Call& call, int pid, const siginfo_t& info) {
+  // Docker's init passes signals on.
+  if (pid == kInitPid && call.kernel.options.container && call.kernel.options.container->has_init) {
+    if (info.si_signo == SIGKILL || info.si_signo == SIGSTOP) return 0;
+    pid = call.kernel.program.first_pid;
+  }
   const int group = pid == 0 ? call.process.group : pid < -1 && pid != INT32_MIN ? -pid : 0;
   int result = pid == kInitPid ? -EPERM : -ESRCH;
   for (const auto& [id, process] : call.kernel.processes()) {

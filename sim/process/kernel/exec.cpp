@@ -1,4 +1,6 @@
 // Starts a program: resolves scripts, finds the loader, and writes what the program is told.
+#include <sys/prctl.h>
+
 #include "sim/process/elf/binary.h"
 #include "sim/process/kernel/kernel.h"
 #include "sim/process/tracer/address_space.h"
@@ -154,6 +156,7 @@ void execute(Kernel& kernel, Thread& thread, InodePtr file, const std::string& p
   }
   task.write(kProgramNameAddress, path.substr(0, kPageBytes - 1));
   process.user.keeps_capabilities = false;
+  for (const int option : {PR_GET_KEEPCAPS, PR_GET_DUMPABLE}) process.settings.erase(option);
   for (Ids* ids : {&process.user.uid, &process.user.gid}) ids->saved = ids->effective;
   process.program = file->path();
   process.arguments = std::move(arguments);

@@ -47,7 +47,9 @@ void Kernel::tell_use(TextUse::Kind kind, const Process& process, const InodePtr
   TextUse use{kind, process.pid, process.program, {}, bytes};
   use.is_printed = number == 1 || number == 2;
   use.tid = current != nullptr ? current->tid : process.pid;
-  if (kind != TextUse::Kind::kPrint) {
+  if (kind == TextUse::Kind::kPrint) {
+    use.is_discarded = file && file->path() == "/dev/null";
+  } else {
     if (!file || !file->is_regular() || file->place == Inode::Place::kReadOnly ||
         is_sdk_output(*this, *file))
       return;

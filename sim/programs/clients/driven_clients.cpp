@@ -4,6 +4,7 @@
 #include <deque>
 #include <utility>
 
+#include "core/check.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/plan/param_drawer.h"
@@ -66,7 +67,10 @@ class DrivenClients final : public ProgramClients {
   }
   bool has_booted() const override { return !bulk_load_ || bulk_load_->is_done(); }
   bool is_load_stuck() const override { return bulk_load_ && bulk_load_->is_stuck(); }
-  void start() override { clients_.start(); }
+  void start() override {
+    if (bulk_load_) record_bulk_share();
+    clients_.start();
+  }
   bool is_done() const override { return is_done_; }
 
   void on_operation(uint32_t client, uint64_t lane) override {
@@ -88,7 +92,6 @@ class DrivenClients final : public ProgramClients {
 
   void probe() override {
     const ClusterSetup& setup = programs_.setup;
-    if (bulk_load_) record_bulk_share();
     healed_.emplace(
         Healed{history_, workload_, findings_, setup.election_timeout, setup.recovers_within,
                setup.data_nodes.size(), prober(), programs_.env.params.workload().names(),
@@ -359,13 +362,16 @@ class DrivenClients final : public ProgramClients {
     bulk_load_->keep({std::move(call), request.value_bytes_max});
   }
 
-  // Each has a key and a session of its own, so its late place in the history does not matter.
+  // The seed is known only when the boot is over. Each write has a key and a session of its own.
   void record_bulk_share() {
+    CHECK(std::ranges::all_of(history_, &ClientCall::is_extra), "the test has begun");
+    const size_t count = history_.size();
     for (auto& [call, value_bytes_max] : bulk_load_->share_of(programs_.spec.seed)) {
       padding_.learn(call, value_bytes_max);
       model_->on_send(all_.size(), history_.size(), call);
       history_.push_back(std::move(call));
     }
+    if (history_.size() > count) std::ranges::stable_sort(history_, {}, &ClientCall::invoke_time);
   }
 
   void choose_extra_request(std::optional<size_t> last) {
@@ -447,7 +453,7 @@ class DrivenClients final : public ProgramClients {
   Programs& programs_;
   ClientSchedule& clients_;
   const Workload& workload_;
-  CallHistory& history_;  // in the order in which they were sent, but see record_bulk_share()
+  CallHistory& history_;  // in the order in which they were sent
   const Nodes& nodes_;
   EarlyAnswers& early_answers_;
   Findings& findings_ = programs_.findings;

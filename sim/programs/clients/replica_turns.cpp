@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "sim/programs/clients/bulk_load.h"
 #include "sim/programs/models/watches.h"
 
 namespace tally::sim {
@@ -96,6 +97,12 @@ std::vector<uint32_t> ReplicaTurns::choose_absent(std::optional<uint32_t> leader
 std::optional<ReplicaTurns::Turn> ReplicaTurns::next(std::optional<uint32_t> leader) {
   const ClusterSetup& setup = programs_.setup;
   std::deque<ClientOperation> keys = setup.model->final_reads(history_);
+  // Each node is asked in each turn, so a sample of a bulk load must do.
+  const size_t stride = 1 + keys.size() / 16;
+  size_t count = 0;
+  std::erase_if(keys, [&](const ClientOperation& read) {
+    return BulkLoad::has_its_key(read.request()) && count++ % stride != 0;
+  });
   if (turn_count_ == 0) unread_ = {setup.data_nodes.begin(), setup.data_nodes.end()};
   if (!has_service_ || unread_.empty() || keys.empty()) return std::nullopt;
   Turn turn;

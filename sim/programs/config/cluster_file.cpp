@@ -120,15 +120,13 @@ class ClusterReader : public FieldReader {
   void read_date() {
     const std::string& date = file_.date();
     google::protobuf::Timestamp time;
-    setup_.date = date.find('T') == date.npos ? date + "T00:00:00Z" : date;
+    setup_.date = date + "T00:00:00Z";
     const bool is_date = google::protobuf::util::TimeUtil::FromString(setup_.date, &time);
     setup_.epoch_s = time.seconds();
     constexpr int64_t kYear2026 = 1'767'225'600;
     constexpr int64_t kYear2100 = 4'102'444'800;
     if (is_date && time.seconds() >= kYear2026 && time.seconds() < kYear2100) return;
-    refuse("date", fmt::format("{} is no date from 2026 to 2099, such as 2027-03-01 or "
-                               "2027-03-01T14:00:00Z",
-                               excerpt(date)));
+    refuse("date", excerpt(date) + " is no date from 2026 to 2099, such as 2027-03-01");
   }
 
   void read_times() {

@@ -28,7 +28,7 @@ class FieldReader {
     std::string place = locations_.of(field);
     // Only the first item of a list in brackets has a position.
     if (place.empty()) place = locations_.of(field.substr(0, field.rfind('[')));
-    error_ = (place.empty() ? path_ + ": " : place) + reason;
+    error_ = (place.empty() && !path_.empty() ? path_ + ": " : place) + reason;
   }
 
   void warn(const std::string& field, const std::string& text) {

@@ -231,7 +231,7 @@ void Endings::add(const TextUse& use, VirtualTime at, std::string_view bytes) {
     output.push(std::exchange(output.rest, {}));
     if (hints_at_dead_thread(output.lines.back().text)) {
       const std::string_view program = use.program.substr(use.program.rfind('/') + 1);
-      suspicions_.try_emplace(use.pid, Suspicion{at, use.tid, printable(program)});
+      suspicions_.try_emplace(use.pid, Suspicion{at, at + kMoment, use.tid, printable(program)});
     }
     bytes.remove_prefix(end + 1);
   }
@@ -239,21 +239,24 @@ void Endings::add(const TextUse& use, VirtualTime at, std::string_view bytes) {
 
 std::map<int, VirtualTime> Endings::suspects() const {
   std::map<int, VirtualTime> all;
-  for (const auto& [pid, suspicion] : suspicions_) all[pid] = suspicion.at + kMoment;
+  for (const auto& [pid, suspicion] : suspicions_) all[pid] = suspicion.due_at;
   return all;
 }
 
 std::optional<Ending> Endings::dead_thread(int pid, const std::function<bool(int tid)>& lives) {
-  const auto taken = suspicions_.extract(pid);
+  auto taken = suspicions_.extract(pid);
   if (!taken) return std::nullopt;
-  const Suspicion& suspicion = taken.mapped();
+  Suspicion& suspicion = taken.mapped();
   const PrintedLines& lines = outputs_[pid].lines;
+  bool may_unwind = false;
   for (const RuntimeReport& report : runtime_reports_in(lines)) {
     using enum RuntimeReport::Thread;
     const VirtualTime at = lines[std::min(report.end_line, lines.size()) - 1].at;
-    if (at < suspicion.at || report.thread == kLives ||
-        (report.thread == kMayCatch && lives(suspicion.tid)))
+    if (at < suspicion.at || report.thread == kLives) continue;
+    if (report.thread == kMayCatch && lives(suspicion.tid)) {
+      may_unwind = true;
       continue;
+    }
     Ending end{.program = suspicion.program,
                .how = "loses a thread",
                .began_at = lines[report.first_line].at,
@@ -264,6 +267,10 @@ std::optional<Ending> Endings::dead_thread(int pid, const std::function<bool(int
     if (!end.scene.stacks.empty()) add_part(end.symptom, top_frames_text(end.scene.stacks[0]));
     return end;
   }
+  // Destructors may wait.
+  suspicion.due_at += kMoment;
+  if (may_unwind && suspicion.due_at <= suspicion.at + kShutdownTime)
+    suspicions_.insert(std::move(taken));
   return std::nullopt;
 }
 

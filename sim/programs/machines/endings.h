@@ -59,7 +59,7 @@ class Endings {
   void add(const TextUse& use, VirtualTime at, std::string_view bytes);
   // The processes that may have lost a thread, and when their reports will be complete.
   std::map<int, VirtualTime> suspects() const;
-  // Ends the suspicion, and returns the death of a thread if it was right.
+  // Ends the suspicion, unless the thread may still unwind. Returns the death if it was right.
   std::optional<Ending> dead_thread(int pid, const std::function<bool(int tid)>& lives);
   // A thread of the process is held from `at` on. That time must not age its last words, or a delay
   // before its exit would give the failure another name.
@@ -80,6 +80,7 @@ class Endings {
   // The first line that hints_at_dead_thread().
   struct Suspicion {
     VirtualTime at;
+    VirtualTime due_at;
     int tid;
     std::string program;
   };

@@ -117,6 +117,8 @@ void Program::on_line(int descriptor, std::string_view line, const OutputWrites&
 void Program::on_text(const TextUse& use) {
   if (use.kind == TextUse::Kind::kPrint) {
     ++print_count_;
+    // A daemon's last words may go nowhere. But what a test discards may be a secret, or noise.
+    if (use.is_discarded && programs_.setup.test == number_) return;
     return endings_.add(use, programs_.now(), use.bytes);
   }
   if (!file_listener_) return;

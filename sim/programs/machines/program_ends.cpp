@@ -38,14 +38,13 @@ void Program::report_dead_thread(const Ending& end) {
 }
 
 std::optional<Duration> Program::watch_threads() {
-  std::optional<Duration> left;
   for (const auto& [pid, at] : endings_.suspects()) {
-    if (at > programs_.now()) {
-      left = std::min(left.value_or(Duration::max()), at - programs_.now());
-    } else if (const std::optional<Ending> end = dead_thread(pid)) {
-      report_dead_thread(*end);
-    }
+    if (at > programs_.now()) continue;
+    if (const std::optional<Ending> end = dead_thread(pid)) report_dead_thread(*end);
   }
+  std::optional<Duration> left;
+  for (const auto& [pid, at] : endings_.suspects())
+    left = std::clamp(at - programs_.now(), Duration(0), left.value_or(kMoment));
   return left;
 }
 

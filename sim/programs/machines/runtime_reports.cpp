@@ -12,6 +12,9 @@ namespace {
 using Proof = RuntimeReport::Proof;
 using MaybeReport = std::optional<RuntimeReport>;
 
+// Python says this of a thread that the module `threading` has not started.
+constexpr std::string_view kRawThreadDies = "Exception ignored in thread started by";
+
 std::string line_at(const PrintedLines& lines, size_t at) {
   return at < lines.size() ? lines[at].text : "";
 }
@@ -139,6 +142,11 @@ MaybeReport python_report_at(const PrintedLines& lines, size_t at) {
   MaybeReport report = python_traceback_at(lines, at);
   if (!report) return report;
   const std::string top = report->stack.frames.empty() ? "" : report->stack.frames.back().function;
+  if (at > 0 && lines[at - 1].text.starts_with(kRawThreadDies)) {
+    report->proof = Proof::kAnyEnd;
+    report->thread = RuntimeReport::Thread::kIsDead;
+    return report;
+  }
   if (top == "_bootstrap_inner") {
     report->proof = Proof::kAnyEnd;
     report->thread = RuntimeReport::Thread::kIsDead;
@@ -191,7 +199,7 @@ MaybeReport node_report_at(const PrintedLines& lines, size_t at) {
 
 bool hints_at_dead_thread(std::string_view line) {
   return line.starts_with("Exception in thread \"") || line.ends_with(", in _bootstrap_inner") ||
-         has_part(line, "panicked at ");
+         line.starts_with(kRawThreadDies) || has_part(line, "panicked at ");
 }
 
 std::vector<RuntimeReport> runtime_reports_in(const PrintedLines& lines) {

@@ -105,8 +105,10 @@ bool ServiceRole::has_reached(Goal goal) const {
 void ServiceRole::check() {
   if (has_finished()) return;
   // A project may have no client that would miss a service, so its restart is watched for a while.
+  const ClusterSetup& setup = programs_.setup;
+  const bool is_only_sign = !health_ && !setup.has_workload() && setup.templates.empty();
   if (start_count() > 1 && !programs_.is_booting)
-    watch_until(programs_.now() - age() + start_time());
+    watch_until(programs_.now() - age() + (is_only_sign ? settling_time() : start_time()));
   if (!programs_.is_booting) checked_since_ = programs_.now();
   ServerRole::check();
 }

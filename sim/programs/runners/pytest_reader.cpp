@@ -97,7 +97,8 @@ class PytestReader : public RunnerReader {
   }
 
   void read_totals(std::string_view line, bool is_heading, Results& results) {
-    const uint64_t failed_count = count_of(line, "failed") + count_of(line, "error");
+    const uint64_t failed_count =
+        count_of(line, "failed") + count_of(line, "error") + count_of(line, "subtests failed");
     // Totals that do not fit this session are a test's output.
     if ((has_opening_ && !is_heading) || (is_in_capture_ && failed_count == 0)) return;
     end(results);

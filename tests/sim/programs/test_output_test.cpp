@@ -223,6 +223,8 @@ TEST(TestOutput, NoticesFailuresThatOnlyTheTotalsHave) {
        "pytest: 0 passed; failed a.py::b"},
       {summary + "SUBFAILED[a b] (i=1) a.py::c - x\n=== 2 failed in 0.10s ===",
        "pytest: 0 passed; failed a.py::b; failed a.py::c"},
+      {summary + "=== 1 failed, 1 subtests failed in 0.10s ===",
+       "pytest: 0 passed, 1 unread; failed a.py::b"},
       {"0% tests passed, 2 tests failed out of 2\n\nThe following tests FAILED:\n\t1 - a (Failed)",
        "ctest: 0 passed, 1 unread; failed a"},
       {"\nrunning 2 tests\ntest a ... FAILED\ntest result: FAILED. 0 passed; 2 failed",
