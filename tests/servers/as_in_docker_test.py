@@ -19,7 +19,8 @@ class AsInDocker(ProjectTest):
     def test_the_command_is_process_1(self):
         self.project(app=once("""
             trap 'echo reloads' HUP
-            echo $$ $PPID; (sleep 0.2 & echo $! >/orphan); read -r _ _ _ parent _ </proc/$(</orphan)/stat
+            echo $$ $PPID; (sleep 0.2 & echo $! >/orphan)
+            read -r _ _ _ parent _ </proc/$(</orphan)/stat
             echo $parent; kill -TERM 1; kill -KILL 1; kill -HUP 1; echo lives; exec sleep 999"""))
         self.assertEqual(self.said(), ["1 0", "1", "reloads", "lives"])
 
@@ -38,7 +39,8 @@ class AsInDocker(ProjectTest):
         self.assertEqual(self.said(), ["<>"])
 
     def test_a_connection_to_a_dead_container_hangs(self):
-        self.project(db=REDIS, app=staying(f"sleep 4; echo asks; ({ASKS % '172.18.0.3'}); echo ends"))
+        asks = ASKS % "172.18.0.3"
+        self.project(db=REDIS, app=staying(f"sleep 4; echo asks; ({asks}); echo ends"))
         said = self.said(fault("KILL", 100, 2, "duration_ms: 9000"), "--set", "duration_ms=10000")
         self.assertIn("No route to host", "".join(said))
         self.assertAlmostEqual(self.times_of("ends")[0] - self.times_of("asks")[0], 3000, delta=50)

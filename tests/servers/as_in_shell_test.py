@@ -21,13 +21,14 @@ int main(int count) {
 
 class AsInShell(CompiledTest):
     def run_test(self, *command, flags=(), code=0, **how):
-        text = self.sim("run", "no-faults", "--trace", "text", *flags, "--", *command, codes=(code,),
-                        **how)
+        text = self.sim("run", "no-faults", "--trace", "text", *flags, "--", *command,
+                        codes=(code,), **how)
         return " ".join(text.split())
 
     def test_it_gets_only_the_variables_of_its_shell(self):
         shell = {"PATH": os.environ["PATH"], "HOME": "/tmp", "LANG": "C", "OTHER": "1"}
-        said = self.run_test("sh", "-c", "echo [$(env | grep -v ^ANTI | cut -d= -f1 | sort)]", env=shell)
+        said = self.run_test("sh", "-c", "echo [$(env | grep -v ^ANTI | cut -d= -f1 | sort)]",
+                             env=shell)
         self.assertIn("[HOME LANG PATH PWD]", said)
 
     def test_the_test_of_a_cluster_file_keeps_its_buffers_and_colours(self):
@@ -75,7 +76,8 @@ class AsInShell(CompiledTest):
             printf '=== RUN   TestSave\\n=== RUN   TestSave/old\\n    a_test.go:5: never worked\\n'
             printf '=== NAME  TestSave\\n    a_test.go:7: only a log line\\n'
             [ $(($(date +%s%N) - begin)) -lt 20000000 ] || printf '    a_test.go:9: it is late\\n'
-            printf -- '--- FAIL: TestSave (0.00s)\\n    --- FAIL: TestSave/old (0.00s)\\nFAIL\\n'; exit 1
+            printf -- '--- FAIL: TestSave (0.00s)\\n    --- FAIL: TestSave/old (0.00s)\\n'
+            echo FAIL; exit 1
         """)
         self.write("cluster.txtpb", """nodes { count: 1 name: "suite" run: "sh {here}/a.sh" }
             test: "suite" known: "test: TestSave/old fails" """)

@@ -58,10 +58,10 @@ class DeadThreads(CompiledTest):
         self.assertEqual(self.outcome(), "ok")
 
     def test_the_main_thread_of_java_dies_although_its_task_stays(self):
-        self.compile(PRINTS % (r'Exception in thread \"main\" java.lang.IllegalStateException: closed'
+        self.compile(PRINTS % (r'Exception in thread \"main\" java.lang.Error: closed'
                                r"\n\tat shop.Store.open(Store.java:9)\n"))
         self.alone("{here}/server stays")
-        self.assertRegex(self.outcome(), "a process crashes: .*IllegalStateException.*Store.open")
+        self.assertRegex(self.outcome(), "a process crashes: .*Error.*Store.open")
 
 
 if __name__ == "__main__":

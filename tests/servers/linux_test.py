@@ -313,8 +313,9 @@ class Guards(LinuxTest):
         self.assertIn("n1 mostly polls or spins", self.trace)
 
     def test_the_report_of_a_sanitizer_is_a_violation(self):
-        self.write("reads.c", "void* malloc(unsigned long); volatile char* kept; int main(int count, "
-                              "char** words) { return (kept = malloc(2))[count] & 0; }")
+        self.write("reads.c", "void* malloc(unsigned long); volatile char* kept; "
+                              "int main(int count, char** words) "
+                              "{ return (kept = malloc(2))[count] & 0; }")
         subprocess.run(["gcc", "-fsanitize=address", "reads.c", "-o", "reads"], cwd=self.folder,
                        check=True)
         self.assertEqual(self.told("tell(os.system, '/cluster/reads')")[0], "0 s n1 0")
