@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <ranges>
 #include <tuple>
 
 #include "core/check.h"
@@ -271,8 +270,9 @@ std::string TestRole::differences_from_shell() const {
       setup.date, is_command ? "--date" : "the field `date`",
       is_command ? " (--env passes one)" : "");
   const auto add = [&](const char* title, const auto& all) {
-    if (!all.empty())
-      text += fmt::format(". {}: {}", title, fmt::join(std::views::keys(all), ", "));
+    std::string names;
+    for (const auto& [name, ignored] : all) add_to_list(names, ", ", name);
+    if (!names.empty()) text += fmt::format(". {}: {}", title, names);
   };
   add("It was refused", program_.machine().refusals());
   add("Its calls got made-up answers for", program_.machine().made_up());
