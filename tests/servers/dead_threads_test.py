@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """A server's thread that dies of an exception or a panic is a crash, with the same excuses."""
 
+import re
+
 from compiled import CompiledTest
 from simulated import testing
 from toys import fault
@@ -36,6 +38,13 @@ class DeadThreads(CompiledTest):
         self.assertIn("loses a thread", self.result["violation"]["message"])
         self.thread("[][0]", "_thread.start_new_thread(compact, ())")
         self.assertIn("a process crashes: IndexError", self.outcome())
+
+    def test_the_end_of_the_run_hides_no_death(self):
+        self.thread("pass")
+        text = self.sim("run", "--scenario", "story.txtpb")
+        end_ms = int(re.search(r"in ([\d,]+) simulated ms", text)[1].replace(",", ""))
+        self.thread(f"time.sleep({end_ms - 250} / 1000); [][0]")
+        self.assertIn("IndexError", self.outcome(duration_ms=2000))
 
     def test_a_logged_exception_is_none(self):
         self.thread("exec('try: [][0]\\nexcept IndexError: traceback.print_exc()')")

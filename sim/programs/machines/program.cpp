@@ -138,6 +138,10 @@ void Program::on_file_line(const LogFiles::Line& line) {
 void Program::flush_lines() {
   machine_.flush_lines();
   for (const LogFiles::Line& line : log_files_.flush()) on_file_line(line);
+  // No more of a report will come.
+  for (const auto& [pid, at] : endings_.suspects()) {
+    if (const std::optional<Ending> end = dead_thread(pid)) report_dead_thread(*end);
+  }
 }
 
 // Many loggers write each line to a file and to the console.
