@@ -16,6 +16,7 @@
 #include <map>
 #include <mutex>
 #include <string>
+#include <system_error>
 #include <thread>
 #include <variant>
 
@@ -35,10 +36,14 @@ constexpr int kExitOk = 0;
 constexpr int kExitUsage = 2;
 constexpr int kExitEnvironment = 3;
 
+std::string error_line(const std::string& program, const std::string& text) {
+  return fmt::format("{}: {}\n", program, printable(text));
+}
+
 // Prints a line to stderr, and ignores any failure. fmt::print is not used here, because it throws
 // an exception if stderr is closed.
 void print_error(const std::string& program, const std::string& text) {
-  std::fputs(fmt::format("{}: {}\n", program, printable(text)).c_str(), stderr);
+  std::fputs(error_line(program, text).c_str(), stderr);
 }
 
 // The values of the command-line flags, as text.
@@ -47,7 +52,6 @@ struct Flags {
   // The server options that were given on the command line, by name. For example,
   // `--heartbeat-ms 100` is stored as {"heartbeat_ms", "100"}.
   std::map<std::string, std::string, std::less<>> options;
-  bool redis_redirect = false;
 };
 
 void add_flags(CLI::App& app, Flags& flags) {
@@ -57,15 +61,12 @@ void add_flags(CLI::App& app, Flags& flags) {
                  "\"heartbeat_ms: 100\". Command-line flags override the file")
       ->type_name("FILE");
   for (const ServerOption& option : server_options()) {
+    if (option.is_file_only) continue;
     const std::string flag = flag_of(option.name);
     const auto take = [&flags, name = option.name](const std::string& text) {
       flags.options[name] = text;
     };
-    if (option.name == "redis_forward") {
-      app.add_flag("--redis-redirect", flags.redis_redirect,
-                   "Tell Redis clients to connect to the leader, instead of forwarding their "
-                   "requests");
-    } else if (std::holds_alternative<bool ServerOptions::*>(option.member)) {
+    if (std::holds_alternative<bool ServerOptions::*>(option.member)) {
       app.add_flag_callback(
           flag, [take] { take("true"); }, option.help);
     } else {
@@ -96,7 +97,6 @@ std::string apply_config_and_flags(Platform& platform, const Flags& flags, Serve
     if (!error.empty()) return fmt::format("{}: {}", flag_of(option.name), error);
     places.erase(option.name);
   }
-  if (flags.redis_redirect) options.redis_forward = false;
   return options_error(options, places);
 }
 
@@ -193,10 +193,12 @@ void run_until_ended(PosixPlatform& platform, Server& server, std::jthread& last
       case Signals::Kind::kDescribe: return server.describe();
     }
   });
+  platform.on_shortage([&](const std::string& text) { server.log("warning", text); });
   server.start();
   Server::Phase announced = Server::Phase::kStarting;
   uint64_t peak_record_count = 0;
-  const auto turn = [&] {
+  // An exception of the state machine must crash where it is thrown.
+  const auto turn = [&]() noexcept {
     if (server.phase() != announced) {
       announced = server.phase();
       if (!notify_service_manager(announced == Server::Phase::kRunning ? "READY=1"
@@ -208,13 +210,14 @@ void run_until_ended(PosixPlatform& platform, Server& server, std::jthread& last
     return server.turn(server.deadline());
   };
   platform.run(turn, [&] { last_signal = accept_last_signal(); });
-  platform.flush_log();
+  platform.on_shortage(nullptr);
 }
 
 int run(int argc, char** argv, const StateMachine& machine, LeaderListener* listener) {
   const std::string program = file_name_of_program(argc, argv);
   occupy_standard_descriptors();
-  std::signal(SIGPIPE, SIG_IGN);
+  // A write shall fail, or go to the terminal from the background, and not end or stop the process.
+  for (const int signal : {SIGPIPE, SIGXFSZ, SIGTTOU}) std::signal(signal, SIG_IGN);
   CLI::App app{program + ": one node of a Tally cluster", program};
   app.set_version_flag("--version", version_text(program));
   app.footer(fmt::format(
@@ -254,14 +257,25 @@ int run(int argc, char** argv, const StateMachine& machine, LeaderListener* list
   });
   run_until_ended(platform, server, last_signal);
   const std::string& failure = server.failure();
-  if (failure.empty()) return kExitOk;
-  print_error(program, failure);
-  return kExitEnvironment;
+  // Without a thread for the log, only a direct write is left.
+  if (!failure.empty() && !platform.write_log(error_line(program, failure)) &&
+      !platform.has_log_thread()) {
+    print_error(program, failure);
+  }
+  platform.flush_log();
+  return failure.empty() ? kExitOk : kExitEnvironment;
 }
 
 }  // namespace
 }  // namespace tally::tools
 
 int tally::serve(int argc, char** argv, const StateMachine& machine, LeaderListener* listener) {
-  return tools::run(argc, argv, machine, listener);
+  try {
+    return tools::run(argc, argv, machine, listener);
+  } catch (const std::system_error& error) {
+    tools::print_error(
+        tools::file_name_of_program(argc, argv),
+        fmt::format("cannot start, for lack of threads, descriptors or memory: {}", error.what()));
+    return tools::kExitEnvironment;
+  }
 }

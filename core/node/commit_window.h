@@ -36,6 +36,7 @@ class CommitWindow {
   // Call this after each step of Raft. `term` is 0 if the node does not lead.
   void after_step(Time now, Term term, const Log& log, LogIndex commit_index);
 
+  LogIndex committed() const { return committed_; }
   // How long the last timed commit took. 0 if the node does not lead.
   Duration commit_time() const { return commit_time_; }
 

@@ -51,6 +51,7 @@ void Comparison::take_hash() {
   const LogIndex applied = node_.state.applied_index();
   const LogIndex newest = hashes_.empty() ? LogIndex(0) : hashes_.back().index;
   if (applied == newest || node_.raft->members().list().size() < 2) return;
+  if (node_.state.is_within_entry()) return;
   if (hashes_.size() == kKeptHashCount) hashes_.erase(hashes_.begin());
   hashes_.push_back({applied, node_.state.state_hash()});
   judge();

@@ -30,6 +30,11 @@ struct NodeConfig : NodeLimits {
   // How often nodes compare their states while entries arrive (core/node/comparison.h). It
   // must be the same on all nodes.
   Duration comparison_interval = std::chrono::seconds(10);
+  // For how long one wake-up may apply entries, and for how long it may answer queries.
+  Duration work_per_wake = std::chrono::milliseconds(5);
+  // True: a wake-up may end between two commands of an entry. Whoever reads the state directly must
+  // then mind ReplicatedState::is_within_entry().
+  bool splits_entries = false;
   // For the simulator. They must outlive the node.
   RaftObserver* raft_observer = nullptr;
   ApplyObserver* apply_observer = nullptr;

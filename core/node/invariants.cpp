@@ -39,6 +39,7 @@ void Node::check_invariants() const {
   const LogIndex applied = state().applied_index();
   // The state can always be brought up to date from the log.
   CHECK(log.base_index() <= applied && applied <= raft().commit_index());
+  CHECK(!state().is_within_entry() || parts_.has_backlog);
   // Messages wait only for writes that are not durable yet.
   CHECK(durable_persist_number() <= output_.persist_number);
   CHECK(reported_leader_ == raft().leader());

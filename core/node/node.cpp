@@ -23,7 +23,9 @@ Node::Node(const NodeConfig& config, Clock& clock, Network& network, Storage& st
       parts_{.config = config,
              .network = network,
              .storage = storage,
-             .state = ReplicatedState(std::move(machine))},
+             .state = ReplicatedState(std::move(machine)),
+             .applying = {clock, config.work_per_wake},
+             .reading = {clock, config.work_per_wake}},
       requests_(parts_),
       log_writer_(parts_),
       snapshots_(parts_),
@@ -135,6 +137,9 @@ void Node::wake() {
   if (!running()) return;
   const Time now = clock_.now();
   parts_.now = now;
+  parts_.applying.renew();
+  parts_.reading.renew();
+  const bool had_backlog = parts_.has_backlog;
 
   // Build a fresh list of inputs for Raft: peers that have gone, finished disk writes, and new
   // messages.
@@ -182,6 +187,8 @@ void Node::wake() {
   requests_.fail_stuck_requests();
   comparison_.after_step(applied_at_);
   update_deadline(now);
+  // After the end of a backlog, the next wake-up finds room for the queued writes.
+  if (had_backlog || parts_.has_backlog) clock_.set_deadline(now);
   report_leader(parts_.raft->leader());
 }
 
@@ -234,7 +241,8 @@ bool Node::can_apply_entries(const Envelope& envelope) {
 // `synced` says whether a write has become durable since the last wake-up.
 bool Node::should_postpone_apply(Time now, bool synced) {
   const uint64_t behind = parts_.raft->commit_index() - parts_.state.applied_index();
-  const bool waited_for = parts_.raft->is_leader() || requests_.waits_for_apply();
+  const bool waited_for =
+      parts_.raft->is_leader() || requests_.waits_for_apply() || parts_.has_backlog;
   if (waited_for || behind == 0 || behind > kPostponedEntriesMax ||
       log_writer_.is_writing() == synced || parts_.storage.is_full()) {
     apply_postponed_since_ = kNever;
@@ -245,19 +253,33 @@ bool Node::should_postpone_apply(Time now, bool synced) {
 }
 
 void Node::apply_committed() {
-  while (parts_.state.applied_index() < parts_.raft->commit_index()) {
+  // Reads and snapshots need the state between two entries. So a wake-up that continues an entry
+  // begins no other.
+  const LogIndex last = parts_.state.is_within_entry() ? parts_.state.applied_index() + 1
+                                                       : parts_.raft->commit_index();
+  const size_t commands_per_call = parts_.config.splits_entries ? 1 : SIZE_MAX;
+  while (parts_.state.applied_index() < last && !parts_.applying.is_spent()) {
     const Entry& entry = parts_.raft->log().at(parts_.state.applied_index() + 1);
-    const LogTime before = parts_.state.log_time();
-    const std::span<const Answer> answers = parts_.state.apply(entry);
+    if (!parts_.state.is_within_entry()) time_before_entry_ = parts_.state.log_time();
+    const std::span<const Answer> answers = parts_.applying.spend(
+        entry.index, [&] { return parts_.state.apply(entry, commands_per_call); });
+    if (parts_.state.is_within_entry()) continue;
     if (ApplyObserver* observer = parts_.config.apply_observer)
       observer->on_applied({entry, answers, parts_.state, snapshots_.reads_state()});
-    comparison_.on_applied(before);
+    comparison_.on_applied(time_before_entry_);
     applied_count_ += answers.size();
     applied_at_ = parts_.now;
     parts_.waits_for_expiry = false;
     snapshots_.on_applied(entry.data.size());
     requests_.on_applied(entry.index, answers);
   }
+  parts_.has_backlog = parts_.state.applied_index() < parts_.raft->commit_index();
+}
+
+const TimedCall& Node::last_longest_call() const {
+  const TimedCall& applying = parts_.applying.longest_call();
+  const TimedCall& reading = parts_.reading.longest_call();
+  return applying.time < reading.time ? reading : applying;
 }
 
 LogTime Node::estimated_log_time() const {

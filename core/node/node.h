@@ -90,7 +90,7 @@ class Node final : public StorageClient {
 
   // Begins a snapshot of the current state that the caller reads from export_encoder(), at its own
   // pace. The node takes no snapshot of its own until end_export(). Returns false if another
-  // snapshot is being encoded.
+  // snapshot is being encoded, or an entry is half applied.
   bool begin_export(size_t piece_bytes) { return snapshots_.begin_export(piece_bytes); }
   // Null if there is no export, or if a snapshot from the leader has ended it. Valid until wake().
   SnapshotEncoder* export_encoder() { return snapshots_.export_encoder(); }
@@ -141,7 +141,8 @@ class Node final : public StorageClient {
 
   // Processes everything that has arrived, and everything that is due at the current time. Must be
   // called after receive(), after each callback from the storage, and at the time that the node has
-  // requested with Clock::set_deadline(). Additional calls do no harm.
+  // requested with Clock::set_deadline(). Additional calls do no harm. If the state machine has
+  // more to do than NodeConfig::work_per_wake allows, the node asks for the next call at once.
   void wake();
 
   // Returns true while the node takes part in its group. Returns false before start(), after a
@@ -171,6 +172,8 @@ class Node final : public StorageClient {
   // If the most recent wake() could not use an entry or a snapshot from the leader, this message
   // says why. Otherwise it is empty.
   const std::string& last_obstacle() const { return parts_.obstacle; }
+  // The call of the state machine that has taken longest in the most recent wake().
+  const TimedCall& last_longest_call() const;
   // Raft numbers its write requests (see Output::persist_number). Returns the number of the newest
   // request that is on disk. All earlier requests are on disk too.
   uint64_t durable_persist_number() const { return log_writer_.durable_persist_number(); }
@@ -220,6 +223,7 @@ class Node final : public StorageClient {
   uint64_t applied_count_ = 0;
   // When this node last applied an entry, or kNever.
   Time applied_at_ = kNever;
+  LogTime time_before_entry_;  // the log time before the entry that is being applied
   // When this follower began to postpone applying committed entries, or kNever if it is not
   // postponing any. Used to limit the delay.
   Time apply_postponed_since_ = kNever;

@@ -11,6 +11,7 @@
 #include "core/env.h"
 #include "core/node/config.h"
 #include "core/node/storage.h"
+#include "core/node/work_budget.h"
 #include "core/note.h"
 #include "core/raft/raft.h"
 #include "core/session/replicated_state.h"
@@ -23,6 +24,11 @@ struct NodeParts {
   Network& network;
   Storage& storage;
   ReplicatedState state;
+  // Two budgets, so that neither reads nor writes can starve the others.
+  WorkBudget applying;
+  WorkBudget reading;
+  // True if the budget has ended before all committed entries were applied.
+  bool has_backlog = false;
   // The node's Raft algorithm. Empty until Node::start() has succeeded. All parts of the node may
   // use it, but only the class Node calls Raft::step().
   std::optional<Raft> raft = {};

@@ -437,8 +437,10 @@ void Requests::fail_old_leader_requests() {
 
 void Requests::handle_raft_output(const Output& output) {
   const Raft& raft = *node_.raft;
+  // If the state machine is slower than the disks, the window must wait for it.
   window_.after_step(node_.now, raft.is_leader() ? raft.term() : Term(0), raft.log(),
-                     raft.commit_index());
+                     node_.has_backlog ? std::max(window_.committed(), node_.state.applied_index())
+                                       : raft.commit_index());
   if (output.must_test_leader) test_leader(output.test_bytes);
   if (!has_waiting()) return;
   if (output.lost_leadership || !output.refused.empty()) {
@@ -538,6 +540,7 @@ void Requests::note_answer(const Answer& answer) {
 // Answers the waiting reads, oldest first. Each read waits until the state machine has applied the
 // log up to `read.index`, because it could otherwise return an old value.
 void Requests::serve_reads() {
+  serve_ready_reads();
   while (!reads_.empty()) {
     WaitingRead& read = reads_.front();
     if (read.index == LogIndex(0)) return;
@@ -555,7 +558,26 @@ void Requests::serve_reads() {
   }
 }
 
-// Answers a read from the current state of the state machine.
+bool Requests::may_query() const {
+  return !node_.reading.is_spent() && !node_.state.is_within_entry();
+}
+
+void Requests::serve_ready_reads() {
+  for (; !ready_reads_.empty(); ready_reads_.pop_front()) {
+    const WaitingRead& read = ready_reads_.front();
+    if (read.deadline <= node_.now) {
+      node_.note(NoteKind::request_timed_out);
+      answer_failure(read.client, read.request_id, Outcome::kNotApplied, Reason::kTimedOut,
+                     "the state machine was busy with earlier requests");
+    } else if (may_query()) {
+      answer_query(read);
+    } else {
+      return;
+    }
+  }
+}
+
+// Answers a read from the state machine, as soon as there is time for that.
 void Requests::answer_read(const WaitingRead& read) {
   const LogIndex applied = node_.state.applied_index();
   const bool linearizable = read.index != LogIndex(0) && read.index <= applied;
@@ -565,6 +587,15 @@ void Requests::answer_read(const WaitingRead& read) {
     answer(read.client, read.request_id, {.index = read.index}, {}, read.by_lease);
     return;
   }
+  if (ready_reads_.empty() && may_query()) return answer_query(read);
+  Time& deadline = ready_reads_.emplace_back(read).deadline;
+  // A read that accepts stale data comes here when it has timed out.
+  if (deadline <= node_.now) deadline = node_.now + node_.config.request_timeout;
+}
+
+void Requests::answer_query(const WaitingRead& read) {
+  const LogIndex applied = node_.state.applied_index();
+  const bool linearizable = read.index != LogIndex(0) && read.index <= applied;
   if (node_.raft->is_outvoted()) return answer_refused(read.client, read.request_id);
   const Token& token = read.query->at_least;
   if (!has_applied(token)) {
@@ -576,7 +607,8 @@ void Requests::answer_read(const WaitingRead& read) {
   }
   Answer found{.index = applied};
   machine_call = {.query = read.query->query};
-  const bool valid = node_.state.machine().read(read.query->query, found.reply);
+  const bool valid = node_.reading.spend(
+      LogIndex(0), [&] { return node_.state.machine().read(read.query->query, found.reply); });
   machine_call = {};
   if (valid && found.reply.size() <= kReplyBytesMax) {
     const bool knows_age = up_to_date_at_ != Time::min();
@@ -662,6 +694,7 @@ void Requests::fail_stuck_requests() {
 }
 
 Time Requests::deadline() const {
+  if (!ready_reads_.empty()) return node_.now;
   Time deadline = repeats_.deadline();
   if (!queue_.empty()) {
     if (window_.has_room(node_.now)) return node_.now;

@@ -79,10 +79,11 @@ class Requests {
   // Returns the number of client requests that wait for an answer.
   size_t waiting_count() const {
     return writes_.size() - timed_out_count_ + queue_.size() + repeats_.copy_count() +
-           reads_.size() + forwards_.size();
+           reads_.size() + ready_reads_.size() + forwards_.size();
   }
   bool has_waiting() const {
-    return !writes_.empty() || !reads_.empty() || !forwards_.empty() || !queue_.empty();
+    return !writes_.empty() || !reads_.empty() || !ready_reads_.empty() || !forwards_.empty() ||
+           !queue_.empty();
   }
   // Returns true if at least one read is waiting for this node to apply more log entries.
   bool waits_for_apply() const { return highest_read_index_ > node_.state.applied_index(); }
@@ -154,7 +155,10 @@ class Requests {
   void admit_read(Endpoint client, ClientRequest&& request, bool can_confirm);
   void on_read_index(const ClientResponse& response);
   std::deque<WaitingRead>::iterator first_without_index();
+  bool may_query() const;
+  void serve_ready_reads();
   void answer_read(const WaitingRead& read);
+  void answer_query(const WaitingRead& read);
   bool try_answer_stale(const WaitingRead& read);
   void fail_reads(std::deque<WaitingRead>::iterator first, std::deque<WaitingRead>::iterator end,
                   Reason reason, const std::string& error = {});
@@ -215,6 +219,8 @@ class Requests {
   // the last log entry that its answer must include. It then waits until this node has applied that
   // entry.
   std::deque<WaitingRead> reads_;
+  // Queries that wait only for a wake-up with time for them. A newer state is as good for them.
+  std::deque<WaitingRead> ready_reads_;
   // The node asks the leader for one read index for a whole batch of reads. This is the id of the
   // batch that is being collected now, or 0 if there is none.
   uint64_t new_reads_context_ = 0;

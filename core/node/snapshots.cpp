@@ -163,6 +163,7 @@ void Snapshots::make_room(Time now) {
 // ---- Snapshots of this node's own state
 
 void Snapshots::maybe_begin(Time now) {
+  if (node_.state.is_within_entry()) return;
   const LogIndex applied = node_.state.applied_index();
   const bool frees_segment = node_.storage.scarce_files_between(last_attempt_index_, applied) > 0;
   const bool to_free_space = frees_segment || (disk_full_ && now >= full_disk_snapshot_at_);
@@ -222,7 +223,7 @@ void Snapshots::on_own_snapshot_written() {
 }
 
 bool Snapshots::begin_export(size_t piece_bytes) {
-  if (encoder_ || export_) return false;
+  if (encoder_ || export_ || node_.state.is_within_entry()) return false;
   export_.emplace(node_.state, piece_bytes);
   return true;
 }

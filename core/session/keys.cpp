@@ -63,6 +63,12 @@ Keys::Quota Keys::quota_of(const Key& key) {
   return {key.origin, key.stored.answer.reason == Reason::kNeverApplied};
 }
 
+uint64_t Keys::largest_share() const {
+  uint64_t most = 0;
+  for (const auto& [quota, count] : quota_usage_) most = std::max<uint64_t>(most, count);
+  return most;
+}
+
 bool Keys::has_room_for(const LogCommand& request) const {
   if (keys_.contains(request.key)) return true;
   if (keys_.size() >= request.key_count_max) return false;

@@ -50,6 +50,8 @@ class Keys {
   // table is full, or the client's IP address already has too many keys.
   bool has_room_for(const LogCommand& request) const;
 
+  // The most keys that count against the quota of one origin.
+  uint64_t largest_share() const;
   size_t size() const { return keys_.size(); }
   bool contains(const Bits128& key) const { return keys_.contains(key); }
   // The latest time at which a key expires, or has expired.

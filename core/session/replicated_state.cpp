@@ -47,26 +47,25 @@ std::string ReplicatedState::entry_error(const Entry& entry) const {
   return {};
 }
 
-std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
+std::span<const Answer> ReplicatedState::apply(const Entry& entry, size_t command_count_max) {
   CHECK(entry.index == applied_index_ + 1, "applying entry {} after entry {}", entry.index.value(),
         applied_index_.value());
   const std::string error = type_error(entry);
   CHECK(error.empty(), "entry {}: {}", entry.index.value(), error);
   if (entry.type == EntryType::kMembers) members_ = *Members::decode(entry.data.view());
-  std::string_view data = commands_in(entry);
+  const Position begin = std::exchange(paused_, {});
+  std::string_view data = commands_in(entry).substr(begin.byte_count);
   machine_call = {.entry = entry.index};
 
-  // Use the entry's timestamp as the current time, but never let the time go backwards. (With a
-  // correct leader, it never would.)
-  const LogTime before = std::exchange(log_time_, std::max(log_time_, entry.log_time));
-  // Time has advanced, so some sessions and idempotency keys may have expired. Handle that before
-  // executing the commands.
-  sessions_.set_time(log_time_);
-  keys_.set_time(log_time_);
-  machine_->pass_time(before, log_time_);
-  size_t count = 0;
+  if (begin.byte_count == 0) advance_time(entry);
+  size_t count = begin.answer_count;
   LogCommand command;
   while (!data.empty()) {
+    if (count - begin.answer_count == command_count_max) {
+      paused_ = {entry.data.size() - data.size(), count};
+      machine_call = {};
+      return {};
+    }
     CHECK(read_log_command(data, command), "entry {}: command {} does not decode",
           entry.index.value(), count + 1);
     if (command.kind == LogCommand::Kind::kTick) {
@@ -88,6 +87,17 @@ std::span<const Answer> ReplicatedState::apply(const Entry& entry) {
   machine_call = {};
   applied_index_ = entry.index;
   return {answers_.data(), count};
+}
+
+void ReplicatedState::advance_time(const Entry& entry) {
+  // Use the entry's timestamp as the current time, but never let the time go backwards. (With a
+  // correct leader, it never would.)
+  const LogTime before = std::exchange(log_time_, std::max(log_time_, entry.log_time));
+  // Time has advanced, so some sessions and idempotency keys may have expired. Handle that before
+  // executing the commands.
+  sessions_.set_time(log_time_);
+  keys_.set_time(log_time_);
+  machine_->pass_time(before, log_time_);
 }
 
 void ReplicatedState::execute(const LogCommand& command, LogIndex index, Answer& answer) {

@@ -29,10 +29,14 @@ class ReplicatedState {
   explicit ReplicatedState(std::unique_ptr<StateMachine> machine) : machine_(std::move(machine)) {}
 
   // Applies the next log entry, and returns one answer for each command in it. The answers are
-  // valid until the next call.
+  // valid until the next call. After `command_count_max` commands, it pauses and returns nothing:
+  // the next call, with the same entry, goes on from there.
   // REQUIRES: entry.index == applied_index() + 1.
   // REQUIRES: the entry can be decoded. Otherwise, a CHECK stops the node.
-  std::span<const Answer> apply(const Entry& entry);
+  std::span<const Answer> apply(const Entry& entry, size_t command_count_max = SIZE_MAX);
+  // Returns true while apply() pauses. The state then belongs to no index, so nobody may query,
+  // hash or save it.
+  bool is_within_entry() const { return paused_.byte_count > 0; }
   // Checks in advance whether apply() can apply `entry`. Returns an empty string, or a message that
   // says what is wrong with the entry. The result does not depend on the current state.
   std::string entry_error(const Entry& entry) const;
@@ -55,6 +59,7 @@ class ReplicatedState {
   size_t session_count() const { return sessions_.size(); }
   std::vector<uint64_t> session_numbers() const { return sessions_.numbers(); }
   size_t key_count() const { return keys_.size(); }
+  uint64_t largest_key_share() const { return keys_.largest_share(); }
   // Returns true if the idempotency key of `request` is already stored, or if there is room to
   // store it.
   bool has_room_for_key(const LogCommand& request) const { return keys_.has_room_for(request); }
@@ -84,6 +89,7 @@ class ReplicatedState {
   friend class SnapshotEncoder;
   friend class SnapshotLoader;
 
+  void advance_time(const Entry& entry);
   void execute(const LogCommand& command, LogIndex index, Answer& answer);
   // A hash of everything that a snapshot contains.
   uint64_t snapshot_hash() const;
@@ -100,6 +106,12 @@ class ReplicatedState {
   // The buffer for the answers that apply() returns. To reuse its memory, it never shrinks, so its
   // end may contain stale answers from earlier calls.
   std::vector<Answer> answers_;
+  // How far apply() has come in the entry after `applied_index_`.
+  struct Position {
+    size_t byte_count = 0;
+    size_t answer_count = 0;
+  };
+  Position paused_;
 };
 
 // An entry that `state` has just applied.

@@ -78,7 +78,7 @@ std::string node_json(const NodeAnswer& answer) {
       "\"disk_free_bytes\":{},\"disk_full\":{},\"disk_needed_bytes\":{},\"quorum_full\":{},"
       "\"distrusted\":{},\"repairing\":{},"
       "\"repair_index\":{},\"damage\":{},\"syncs\":{},\"uptime_ms\":{},"
-      "\"state_hash\":\"{:016x}\",\"commit\":{},\"version\":{},\"group_version\":{},\"priority\":{}"
+      "\"state_hash\":{},\"commit\":{},\"version\":{},\"group_version\":{},\"priority\":{}"
       ",\"identity\":{},\"not_ready\":{},\"certificate_expires_at\":{},"
       "\"sync_us\":{},\"disk_slow\":{},\"commit_us\":{},\"queued_writes\":{},\"queue_us\":{},"
       "\"shed_requests\":{},\"overloaded\":{},"
@@ -94,8 +94,12 @@ std::string node_json(const NodeAnswer& answer) {
       status.disk_full(), status.disk_needed_bytes(), status.quorum_full(),
       status.distrusted() == 0 ? "null" : std::to_string(status.distrusted()), status.repairing(),
       status.repair_index(), status.repairing() ? json_string(status.damage()) : "null",
-      status.sync_count(), status.uptime_ms(), status.state_hash(), json_string(status.commit()),
-      status.wire_version(), status.group_wire_version(), status.priority(), identity_json(status),
+      status.sync_count(), status.uptime_ms(),
+      status.state_hash() == 0 && status.applied_index() > 0
+          ? "null"
+          : fmt::format("\"{:016x}\"", status.state_hash()),
+      json_string(status.commit()), status.wire_version(), status.group_wire_version(),
+      status.priority(), identity_json(status),
       status.not_ready().empty() ? "null" : json_string(status.not_ready()),
       status.certificate_expires_at() == 0 ? "null"
                                            : std::to_string(status.certificate_expires_at()),
@@ -394,6 +398,16 @@ std::string warnings_text(const net::Status& status) {
         status.keys() < usable_keys(status.keys_max())
             ? "increments with new keys will be refused when 95 % are in use"
             : "increments with new keys are refused until some keys expire");
+  }
+  for (const std::string& usage : status.near_limits()) {
+    text += fmt::format("node {}: {}. Clients are refused at the limit\n", status.id(),
+                        printable(usage));
+  }
+  if (status.slow_commits() > 0) {
+    text += fmt::format(
+        "node {}: slow commits: clients have lately waited {} ms for one. Check the links between "
+        "this leader and the others for lost packets, or let another node lead\n",
+        status.id(), status.slow_commit_ms());
   }
   if (!status.obstacle().empty()) {
     text += fmt::format(

@@ -190,6 +190,8 @@ bool HttpServer::make_room() {
 
 void HttpServer::accept(std::unique_ptr<Socket> socket) {
   if (clients_.size() >= config_.connection_count_max && !make_room()) {
+    // A handshake for every refusal would cost what the limit saves.
+    if (config_.credentials != nullptr) return;
     const HttpResponse refusal =
         http_error(503, "too many requests are under way. Nothing was changed, so try again");
     socket->send(encode_response(refusal, {}, unix_time(platform_)));

@@ -52,6 +52,8 @@ class HttpServer {
   // Accepts no more connections, and closes each as soon as it has no request left. A request of
   // which only a part has arrived gets Thresholds::stop_begins_commands_for.
   void stop();
+  size_t connection_count() const { return clients_.size(); }
+  size_t connection_count_max() const { return config_.connection_count_max; }
   bool has_connections() const { return !clients_.empty(); }
 
  private:

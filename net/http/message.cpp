@@ -13,6 +13,7 @@ namespace {
 std::string_view reason_phrase(int code) {
   switch (code) {
     case 200: return "OK";
+    case 201: return "Created";
     case 204: return "No Content";
     case 304: return "Not Modified";
     case 400: return "Bad Request";

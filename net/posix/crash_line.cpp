@@ -5,16 +5,23 @@
 
 #include <array>
 #include <csignal>
+#include <exception>
+#include <string>
 #include <string_view>
 #include <tuple>
 
+#include "core/check.h"
 #include "core/machine_call.h"
 
 namespace tally {
 namespace {
 
+// SIGALRM ends a process whose last words hang, as on a terminal that nobody reads.
+void limit_last_words() { alarm(2); }
+
 // Users' commands and queries stay out of the log.
 void write_last_line(int signal) {
+  limit_last_words();
   std::array<char, 256> line{};
   const char* end = line.data();
   if (machine_call.entry != LogIndex(0)) {
@@ -34,6 +41,14 @@ void write_last_line(int signal) {
 }  // namespace
 
 void name_crashes_of_machine() {
+  static const CheckHandler report_check = set_check_handler([](const std::string& message) {
+    limit_last_words();
+    report_check(message);
+  });
+  static const std::terminate_handler report_exception = std::set_terminate([] {
+    limit_last_words();
+    report_exception();
+  });
   for (const int signal : {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV}) {
     struct sigaction action {};
     sigaction(signal, nullptr, &action);

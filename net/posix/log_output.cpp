@@ -1,13 +1,12 @@
 #include "net/posix/log_output.h"
 
-#include <poll.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
 #include <string>
+#include <system_error>
 #include <thread>
 #include <utility>
 
@@ -21,11 +20,6 @@ constexpr auto kRetryDelay = std::chrono::milliseconds(200);
 // Waiting this long for the thread keeps a line ahead of what follows it, such as an answer or a
 // crash. Nobody waits while earlier lines are still queued.
 constexpr auto kWaitMax = std::chrono::milliseconds(20);
-
-bool is_file(int fd) {
-  struct stat status {};
-  return fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
-}
 
 }  // namespace
 
@@ -58,14 +52,14 @@ struct LogOutput::Queue {
 };
 
 bool LogOutput::write(std::string_view lines) {
-  if (queue_ == nullptr && !is_file(STDERR_FILENO)) {
-    pollfd ready{STDERR_FILENO, POLLOUT, 0};
-    return poll(&ready, 1, 0) == 1 && (ready.revents & POLLOUT) != 0 &&
-           ::write(STDERR_FILENO, lines.data(), lines.size()) == static_cast<ssize_t>(lines.size());
-  }
   if (queue_ == nullptr) {
-    queue_ = std::make_shared<Queue>();
-    std::thread([queue = queue_] { queue->work(); }).detach();
+    const auto queue = std::make_shared<Queue>();
+    try {
+      std::thread([queue] { queue->work(); }).detach();
+    } catch (const std::system_error&) {
+      return false;
+    }
+    queue_ = queue;
   }
   std::unique_lock lock(queue_->mutex);
   if (queue_->bytes.size() + lines.size() > kQueuedBytesMax) return false;

@@ -1,7 +1,8 @@
 // LogOutput: writes the text log to stderr, without ever hanging.
 //
-// A pipe, a socket or a terminal says whether it has room. A file always claims to have room, but a
-// write to it hangs while its file system is frozen. So a thread writes to a file.
+// Any write can hang: to a file while its file system is frozen, and to a terminal even after
+// poll() has reported room. O_NONBLOCK would also change the descriptors of the shell. So a thread
+// writes.
 #pragma once
 
 #include <memory>
@@ -17,8 +18,8 @@ class LogOutput {
   ~LogOutput() { flush(); }
 
   // Returns false if `lines` were dropped.
-  // REQUIRES: `lines` has at most PIPE_BUF bytes.
   bool write(std::string_view lines);
+  bool has_thread() const { return queue_ != nullptr; }
   // Waits up to a second until all lines are written, and ends the thread.
   void flush();
 

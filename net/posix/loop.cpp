@@ -17,6 +17,7 @@ namespace tally {
 namespace {
 
 constexpr size_t kEventsPerTurn = 2048;
+constexpr Duration kRetryDelay = std::chrono::milliseconds(20);
 
 }  // namespace
 
@@ -31,26 +32,49 @@ std::string errno_text(std::string_view what) {
 }
 
 Loop::Loop() : epoll_(epoll_create1(EPOLL_CLOEXEC)), events_(kEventsPerTurn) {
-  CHECK(epoll_ >= 0, "{}", errno_text("epoll_create1"));
+  if (epoll_ < 0) throw std::system_error(errno, std::generic_category(), "epoll_create1");
 }
 
 Loop::~Loop() { close(epoll_); }
 
+// Returns false if Linux has no room for the watch.
+bool Loop::try_control(int operation, int fd, epoll_event event) {
+  if (epoll_ctl(epoll_, operation, fd, &event) == 0) return true;
+  CHECK(errno == ENOSPC || errno == ENOMEM, "{}", errno_text("epoll_ctl"));
+  return false;
+}
+
 void Loop::watch(int fd, uint32_t events, Watcher& watcher) {
-  epoll_event event{};
-  event.events = events;
-  event.data.ptr = &watcher;
-  CHECK(epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, &event) == 0, "{}", errno_text("epoll_ctl add"));
+  const epoll_event event{.events = events, .data = {.ptr = &watcher}};
+  if (try_control(EPOLL_CTL_ADD, fd, event)) return;
+  if (refused_.empty() && warn_) {
+    warn_(fmt::format("new connections wait, because epoll has no room: {}",
+                      errno == ENOSPC ? "raise fs.epoll.max_user_watches" : "memory is short"));
+  }
+  refused_[fd] = event;
 }
 
 void Loop::rewatch(int fd, uint32_t events, Watcher& watcher) {
-  epoll_event event{};
-  event.events = events;
-  event.data.ptr = &watcher;
-  CHECK(epoll_ctl(epoll_, EPOLL_CTL_MOD, fd, &event) == 0, "{}", errno_text("epoll_ctl mod"));
+  const epoll_event event{.events = events, .data = {.ptr = &watcher}};
+  if (!refused_.contains(fd)) {
+    if (try_control(EPOLL_CTL_MOD, fd, event)) return;
+    unwatch(fd, watcher);
+  }
+  refused_[fd] = event;
+}
+
+// Returns true if all descriptors are watched now.
+bool Loop::retry_refused() {
+  if (inner_ != nullptr && !inner_->retry_refused()) return false;
+  for (; !refused_.empty(); refused_.erase(refused_.begin())) {
+    const auto& [fd, event] = *refused_.begin();
+    if (!try_control(EPOLL_CTL_ADD, fd, event)) return false;
+  }
+  return true;
 }
 
 void Loop::unwatch(int fd, const Watcher& watcher) {
+  if (refused_.erase(fd) > 0) return;
   CHECK(epoll_ctl(epoll_, EPOLL_CTL_DEL, fd, nullptr) == 0, "{}", errno_text("epoll_ctl del"));
   for (size_t i = 0; i < ready_count_; ++i) {
     if (events_[i].data.ptr == &watcher) events_[i].data.ptr = nullptr;
@@ -88,8 +112,9 @@ bool Loop::turn(Time deadline) {
     const Time now = monotonic_now();
     if (deadline > now) left = deadline - now;
   }
+  if (!retry_refused()) left = std::min(left, kRetryDelay);
   const int count = wait(left);
-  CHECK(count >= 0 || errno == EINTR, "{}", errno_text("epoll"));
+  CHECK(count >= 0 || errno == EINTR || errno == ENOMEM, "{}", errno_text("epoll"));
   ready_count_ = static_cast<size_t>(std::max(count, 0));
   for (size_t i = 0; i < ready_count_; ++i) {
     auto* watcher = static_cast<Watcher*>(events_[i].data.ptr);

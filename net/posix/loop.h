@@ -8,8 +8,11 @@
 #include <sys/epoll.h>
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/types.h"
@@ -26,6 +29,7 @@ std::string errno_text(std::string_view what);
 
 class Loop final : private Watcher {
  public:
+  // Throws std::system_error if the process has no descriptor or no memory left.
   Loop();
   ~Loop() override;
   Loop(const Loop&) = delete;
@@ -33,7 +37,7 @@ class Loop final : private Watcher {
 
   // Starts watching `fd`. Whenever `fd` is ready for one of the `events`, turn() notifies
   // `watcher`. The `events` are those of epoll_ctl(). Before `fd` is closed, unwatch() must be
-  // called.
+  // called. If Linux has no room for the watch, turn() tries again, and `fd` waits until then.
   // REQUIRES: `fd` is not being watched.
   void watch(int fd, uint32_t events, Watcher& watcher);
   // Changes the events for which `fd` is watched. If `fd` is already ready, the next turn() reports
@@ -55,16 +59,26 @@ class Loop final : private Watcher {
 
   // Adds `inner` to this loop, so that this loop handles the events of both. `inner` must outlive
   // this loop.
-  void nest(Loop& inner) { watch(inner.epoll_, EPOLLIN, inner); }
+  void nest(Loop& inner) {
+    inner_ = &inner;
+    watch(inner.epoll_, EPOLLIN, inner);
+  }
+  // Calls `warn` whenever descriptors begin to wait for their watches.
+  void on_shortage(std::function<void(const std::string&)> warn) { warn_ = std::move(warn); }
 
  private:
   // Called by the outer loop when this nested loop has events. Handles them without waiting.
   void on_ready(uint32_t /*events*/) override { turn(Time::min()); }
 
   int wait(Duration time);
+  bool try_control(int operation, int fd, epoll_event event);
+  bool retry_refused();
 
   int epoll_ = -1;
   bool has_pwait2_ = true;
+  Loop* inner_ = nullptr;
+  std::map<int, epoll_event> refused_;  // the watches for which Linux has had no room
+  std::function<void(const std::string&)> warn_;
   std::vector<epoll_event> events_;  // buffer for the events that epoll reports
   size_t ready_count_ = 0;           // how many elements of events_ are valid; 0 outside of turn()
 };

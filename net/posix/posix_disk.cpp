@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <chrono>
 #include <system_error>
 #include <utility>
 
@@ -28,6 +29,7 @@ constexpr size_t kInlineIoBytesMax = size_t{64} << 10;
 // The maximum number of files that stay open. If there are more, some of those without unfinished
 // operations are closed. They are opened again when they are needed.
 constexpr size_t kDescriptorsMax = 16;
+constexpr auto kOpenRetryDelay = std::chrono::milliseconds(20);
 
 DiskStatus status_of(int error) {
   switch (error) {
@@ -49,9 +51,10 @@ DiskStatus status_of_call(int result) { return result == 0 ? DiskStatus::kOk : s
 DiskStatus begin_writeback(int fd, uint64_t offset, size_t length) {
   const int result = sync_file_range(fd, static_cast<off_t>(offset), static_cast<off_t>(length),
                                      SYNC_FILE_RANGE_WRITE);
-  // Some containers do not allow sync_file_range(). This is no problem, because the next sync
-  // writes the data anyway.
-  if (result != 0 && (errno == ENOSYS || errno == EPERM)) return DiskStatus::kOk;
+  // Some containers and file systems do not allow sync_file_range(). This is no problem, because
+  // the next sync writes the data anyway.
+  if (result != 0 && (errno == ENOSYS || errno == EPERM || errno == EINVAL || errno == EOPNOTSUPP))
+    return DiskStatus::kOk;
   return status_of_call(result);
 }
 
@@ -107,18 +110,30 @@ std::unique_ptr<PosixDisk> PosixDisk::open(Loop& loop, const std::string& direct
     close(fd);
     return nullptr;
   }
-  return std::unique_ptr<PosixDisk>(new PosixDisk(loop, directory, fd));
+  const int event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  if (event_fd < 0) {
+    error = errno_text("cannot create an eventfd");
+    close(fd);
+    return nullptr;
+  }
+  std::unique_ptr<PosixDisk> disk(new PosixDisk(loop, directory, fd, event_fd));
+  try {
+    for (size_t i = 0; i < kWorkerCount; ++i)
+      disk->workers_.emplace_back(&PosixDisk::work, disk.get());
+  } catch (const std::system_error& failure) {
+    error = fmt::format("cannot start a thread: {}", failure.what());
+    return nullptr;
+  }
+  return disk;
 }
 
-PosixDisk::PosixDisk(Loop& loop, std::string directory, int directory_fd)
+PosixDisk::PosixDisk(Loop& loop, std::string directory, int directory_fd, int event_fd)
     : loop_(loop),
       directory_(std::move(directory)),
       directory_fd_(directory_fd),
-      event_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
+      event_fd_(event_fd),
       watch_(directory_, directory_fd) {
-  CHECK(event_fd_ >= 0, "{}", errno_text("eventfd"));
   loop_.watch(event_fd_, EPOLLIN, *this);
-  for (size_t i = 0; i < kWorkerCount; ++i) workers_.emplace_back([this] { work(); });
 }
 
 void PosixDisk::stop() {
@@ -225,7 +240,7 @@ std::string PosixDisk::find_lost_file() {
 
 uint64_t PosixDisk::free_bytes() {
   struct statvfs status {};
-  if (fstatvfs(directory_fd_, &status) != 0 && errno != ENOSYS) {
+  if (TEMP_FAILURE_RETRY(fstatvfs(directory_fd_, &status)) != 0 && errno != ENOSYS) {
     fail_lookup(errno_text("statvfs failed"));
     return 0;
   }
@@ -449,8 +464,7 @@ DiskStatus PosixDisk::run(const Operation& operation) {
   if (has_lookup_error_) return DiskStatus::kIoError;
   switch (operation.kind) {
     case Kind::kCreate: {
-      const int fd = openat(directory_fd_, operation.file.c_str(),
-                            O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+      const int fd = open_patiently(operation.file, O_CREAT | O_EXCL);
       if (fd < 0) return status_of(errno);
       if (!give_to_owner_of(directory_fd_, fd)) {
         const DiskStatus status = status_of(errno);
@@ -511,9 +525,21 @@ DiskStatus PosixDisk::write_at(int fd, uint64_t offset, const std::byte* data, s
         pwrite(fd, data + written, length - written, static_cast<off_t>(offset + written));
     if (bytes < 0 && errno == EINTR) continue;
     if (bytes < 0) return status_of(errno);
+    if (bytes == 0) return DiskStatus::kIoError;
     written += static_cast<size_t>(bytes);
   }
   return DiskStatus::kOk;
+}
+
+// A lack of descriptors or memory passes, so this waits like a slow disk.
+int PosixDisk::open_patiently(const std::string& file, int flags) {
+  for (;; std::this_thread::sleep_for(kOpenRetryDelay)) {
+    const int fd = openat(directory_fd_, file.c_str(), flags | O_RDWR | O_CLOEXEC, 0600);
+    const bool passes = errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == EINTR;
+    if (fd >= 0 || !passes) return fd;
+    const std::lock_guard lock(mutex_);
+    if (stopping_) return fd;
+  }
 }
 
 int PosixDisk::descriptor(const std::string& file) {
@@ -522,7 +548,7 @@ int PosixDisk::descriptor(const std::string& file) {
     const auto known = descriptors_.find(file);
     if (known != descriptors_.end()) return known->second;
   }
-  const int fd = openat(directory_fd_, file.c_str(), O_RDWR | O_CLOEXEC);
+  const int fd = open_patiently(file, 0);
   if (fd < 0) return fd;
   watch_.on_opened(file, fd);
   std::vector<int> unused;

@@ -125,7 +125,7 @@ class PosixDisk final : public DataDirectory, private Watcher {
     DiskStatus status;
   };
 
-  PosixDisk(Loop& loop, std::string directory, int directory_fd);
+  PosixDisk(Loop& loop, std::string directory, int directory_fd, int event_fd);
   void on_ready(uint32_t events) override;
   void fail_lookup(std::string_view what);
   void begin(Operation&& operation);
@@ -138,6 +138,7 @@ class PosixDisk final : public DataDirectory, private Watcher {
   // Returns a file descriptor for `file`, and keeps it open for later operations. Returns -1 and
   // sets errno if the file cannot be opened.
   int descriptor(const std::string& file);
+  int open_patiently(const std::string& file, int flags);
   void forget_descriptor(const std::string& file);
 
   Loop& loop_;

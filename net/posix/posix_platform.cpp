@@ -85,7 +85,9 @@ FileContent::Status file_status_of(int code) {
 
 uint64_t random_word() {
   uint64_t bits = 0;
-  CHECK(getrandom(&bits, sizeof(bits), 0) == sizeof(bits), "{}", errno_text("getrandom"));
+  while (getrandom(&bits, sizeof(bits), 0) != sizeof(bits)) {
+    CHECK(errno == EINTR, "{}", errno_text("getrandom"));
+  }
   return bits;
 }
 

@@ -62,6 +62,12 @@ class PosixPlatform final : public Platform {
   std::unique_ptr<Socket> adopt(int fd) { return adopt_socket(sockets_, fd); }
   // Every poll() also handles the descriptors of this loop.
   Loop& loop() { return sockets_.loop; }
+  // See Loop::on_shortage().
+  void on_shortage(const std::function<void(const std::string&)>& warn) {
+    sockets_.loop.on_shortage(warn);
+    sockets_.clients_loop.on_shortage(warn);
+  }
+  bool has_log_thread() const { return log_.has_thread(); }
   void flush_log() { log_.flush(); }
 
  private:

@@ -195,12 +195,14 @@ class PosixSocket final : public Socket {
   void watch(Events events, Watcher& watcher) override { descriptor_.watch(events, watcher); }
   Arrived receive(size_t bytes_max) override {
     std::string& buffer = descriptor_.context().buffer;
-    const ssize_t count = recv(fd(), buffer.data(), std::min(bytes_max, buffer.size()), 0);
+    const ssize_t count =
+        TEMP_FAILURE_RETRY(recv(fd(), buffer.data(), std::min(bytes_max, buffer.size()), 0));
     if (count <= 0) return {count == 0 ? SocketStatus::kEnded : status_of(errno)};
     return {SocketStatus::kOk, {buffer.data(), static_cast<size_t>(count)}};
   }
   Sent send(std::string_view bytes) override {
-    const ssize_t count = ::send(fd(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
+    const ssize_t count =
+        TEMP_FAILURE_RETRY(::send(fd(), bytes.data(), bytes.size(), MSG_NOSIGNAL));
     if (count < 0) return {status_of(errno)};
     return {SocketStatus::kOk, static_cast<size_t>(count)};
   }
@@ -271,6 +273,7 @@ Resolved look_up(const HostAndPort& name) {
   hints.ai_flags = AI_NUMERICSERV;
   addrinfo* list = nullptr;
   const int code = getaddrinfo(name.host.c_str(), std::to_string(name.port).c_str(), &hints, &list);
+  if (code == EAI_SYSTEM) return {{}, errno_text("getaddrinfo")};
   if (code != 0) return {{}, gai_strerror(code)};
   Resolved resolved;
   for (const addrinfo* each = list; each != nullptr; each = each->ai_next) {

@@ -6,13 +6,13 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <csignal>
 #include <cstddef>
 #include <cstdlib>
 #include <initializer_list>
+#include <system_error>
 #include <utility>
-
-#include "core/check.h"
 
 namespace tally {
 
@@ -23,7 +23,7 @@ Signals::Signals(Loop& loop, std::function<void(Kind)> on_signal)
   for (const int signal : {SIGTERM, SIGINT, SIGHUP, SIGUSR2}) sigaddset(&signals, signal);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   fd_ = signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
-  CHECK(fd_ >= 0, "{}", errno_text("signalfd"));
+  if (fd_ < 0) throw std::system_error(errno, std::generic_category(), "signalfd");
   loop_.watch(fd_, EPOLLIN, *this);
 }
 

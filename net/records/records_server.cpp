@@ -13,6 +13,18 @@ namespace {
 // How often a write with preconditions is tried while other clients keep changing its record.
 constexpr size_t kConditionalWritesMax = 8;
 
+// A command with this version changes any record that exists, and no other.
+constexpr uint64_t kAnyVersion = std::numeric_limits<uint64_t>::max();
+
+bool puts_one_record(const RecordCall& call) {
+  return call.verb == "put" && call.names_one_record();
+}
+
+bool only_creates(const RecordCall& call) {
+  return puts_one_record(call) && !call.version.empty() &&
+         call.version.find_first_not_of('0') == std::string::npos;
+}
+
 std::string lookup_for(const RecordCall& call) {
   return RecordCall{.verb = "select", .table = call.table, .target = call.target}.text();
 }
@@ -45,13 +57,15 @@ HttpResponse response_to_write(const Client::Done& done) {
 }  // namespace
 
 RecordsServer::RecordsServer(Platform& platform, const HttpConfig& http,
-                             const SessionPoolConfig& sessions, SendToNode send_to_node)
+                             const SessionPoolConfig& sessions, SendToNode send_to_node,
+                             SeemsToCreate seems_to_create)
     : platform_(platform),
       http_(platform, http,
             [this](uint64_t client, const HttpRequest& request) { on_request(client, request); }),
       sessions_(sessions),
       node_(sessions.node),
       send_to_node_(std::move(send_to_node)),
+      seems_to_create_(std::move(seems_to_create)),
       stop_begins_commands_for_(http.thresholds.stop_begins_commands_for) {}
 
 void RecordsServer::stop(Time now) {
@@ -71,9 +85,11 @@ void RecordsServer::on_request(uint64_t client, const HttpRequest& http) {
   auto translated = to_record_call(http);
   if (const auto* response = std::get_if<HttpResponse>(&translated))
     return finish(client, *response);
-  const RecordCall& call =
-      jobs_.emplace(client, Job{std::get<RecordCall>(std::move(translated))}).first->second.call;
+  Job& job = jobs_.emplace(client, Job{std::get<RecordCall>(std::move(translated))}).first->second;
+  const RecordCall& call = job.call;
   if (call.reads()) return ask(client, call.text());
+  if (puts_one_record(call) && call.version.empty() && call.preconditions.empty())
+    return put(client, job, seems_to_create_(call.text()));
   if (call.preconditions.empty()) return write(client, call);
   if (call.names_one_record()) return ask(client, lookup_for(call));
   const std::optional<HttpResponse> refusal = judge_preconditions(call, 0);
@@ -101,6 +117,15 @@ void RecordsServer::write(uint64_t client, const RecordCall& call) {
     return finish(client, http_error(503, "too many commands are waiting. Try again later"));
   }
   sessions_.start(now, *session, client, Client::Execute{Bytes::short_lived(call.text())});
+}
+
+// The status of a PUT says whether it has created the record, but the reply to a command does not.
+// So the command either only creates or only replaces, and a wrong guess costs another one. If
+// other clients keep creating and deleting the record, the last command does both.
+void RecordsServer::put(uint64_t client, Job& job, bool creates) {
+  job.guesses = job.refusal_count < kConditionalWritesMax;
+  job.call.version = job.guesses ? std::to_string(creates ? 0 : kAnyVersion) : "";
+  write(client, job.call);
 }
 
 Time RecordsServer::deadline() const {
@@ -177,16 +202,22 @@ void RecordsServer::write_if_allowed(uint64_t client, Job& job, uint64_t version
   const Preconditions& conditions = job.call.preconditions;
   const bool allows_any =
       conditions.if_match && conditions.if_match->is_any && !conditions.if_none_match;
-  job.call.version = std::to_string(allows_any ? std::numeric_limits<uint64_t>::max() : version);
+  job.call.version = std::to_string(allows_any ? kAnyVersion : version);
   write(client, job.call);
 }
 
 void RecordsServer::on_write_done(const Client::Done& done) {
   const uint64_t client = done.operation_id;
   Job& job = jobs_.at(client);
+  if (done.reason == Reason::kRefused && job.guesses) {
+    ++job.refusal_count;
+    return put(client, job, !only_creates(job.call));
+  }
   if (done.reason != Reason::kRefused || job.call.preconditions.empty() ||
       !job.call.names_one_record()) {
-    return finish(client, response_to_write(done));
+    HttpResponse response = response_to_write(done);
+    if (done.outcome == Outcome::kOk && only_creates(job.call)) response.code = 201;
+    return finish(client, response);
   }
   ++job.refusal_count;
   job.refusal = done.reply;

@@ -33,9 +33,11 @@ class RecordsServer final : public FrontEnd {
 
   // The callback with which this server passes a request to the Raft node in the same process.
   using SendToNode = std::function<void(Envelope&& envelope)>;
+  // Guesses from the state of this node whether a command "put" would create its record.
+  using SeemsToCreate = std::function<bool(std::string_view put)>;
 
   RecordsServer(Platform& platform, const HttpConfig& http, const SessionPoolConfig& sessions,
-                SendToNode send_to_node);
+                SendToNode send_to_node, SeemsToCreate seems_to_create);
 
   // Starts listening on `address`. Returns an empty string on
   // success, and otherwise an error message.
@@ -53,6 +55,7 @@ class RecordsServer final : public FrontEnd {
   }
   void stop(Time now) override;
   bool has_stopped() const override { return !http_.has_connections(); }
+  const HttpServer& http() const { return http_; }
 
  private:
   // A request that has no answer yet.
@@ -63,11 +66,13 @@ class RecordsServer final : public FrontEnd {
     uint64_t read_version = 0;
     size_t refusal_count = 0;
     std::string refusal = {};
+    bool guesses = false;  // the version of `call` is not the client's (see put())
   };
 
   void on_request(uint64_t client, const HttpRequest& http);
   void ask(uint64_t client, std::string query);
   void write(uint64_t client, const RecordCall& call);
+  void put(uint64_t client, Job& job, bool creates);
   void on_query_done(const ClientResponse& response);
   void write_if_allowed(uint64_t client, Job& job, uint64_t version);
   void on_write_done(const Client::Done& done);
@@ -78,6 +83,7 @@ class RecordsServer final : public FrontEnd {
   SessionPool sessions_;
   const NodeId node_;
   const SendToNode send_to_node_;
+  const SeemsToCreate seems_to_create_;
   const Duration stop_begins_commands_for_;
   Time begins_until_ = kNever;    // from this time on, a new request could lose its answer
   std::map<uint64_t, Job> jobs_;  // the key is the client's number at `http_`

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/text.h"
 #include "net/redis/errors.h"
 
 namespace tally {
@@ -25,9 +26,9 @@ void record_refusal(RedisParts& parts, RedisConnection& connection, RedisRefusal
   parts.warn_at[index] = parts.now + kWarningInterval;
   parts.owner.on_redis_warning(fmt::format(
       "refused a command of a Redis client, whose library may hide this reason={} total={} "
-      "address={} error=\"{}\"",
+      "address={} error={}",
       kRedisRefusalNames[index], parts.counts.refused[index], connection.remote_address().text(),
-      text));
+      json_string(text)));
 }
 
 void send_elsewhere(RedisParts& parts, RedisConnection& connection) {
@@ -51,8 +52,8 @@ RedisStep RedisCall::refuse(std::string_view text) const {
 
 RedisStep RedisCall::refuse_and_log(std::string_view text) const {
   if (connection.is_busy()) return RedisStep::kWait;
-  parts.owner.on_redis_event(fmt::format("redis command refused address={} error=\"{}\"",
-                                         connection.remote_address().text(), text));
+  parts.owner.on_redis_event(fmt::format("redis command refused address={} error={}",
+                                         connection.remote_address().text(), json_string(text)));
   return refuse(text);
 }
 

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "core/check.h"
+#include "core/text.h"
 #include "net/redis/errors.h"
 #include "net/redis/sentinel_commands.h"
 
@@ -20,9 +21,9 @@ bool authenticate(const RedisCall& call, std::string_view name, std::string_view
     return true;
   }
   call.parts.owner.on_redis_event(
-      fmt::format("redis client refused address={} user=\"{}\" error=\"wrong "
+      fmt::format("redis client refused address={} user={} error=\"wrong "
                   "name or password\"",
-                  call.connection.remote_address().text(), truncated(name)));
+                  call.connection.remote_address().text(), json_string(truncated(name))));
   call.fail("WRONGPASS invalid username-password pair or user is disabled.");
   return false;
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/text.h"
 #include "net/redis/call.h"
 
 namespace tally {
@@ -30,7 +31,8 @@ void RedisConnections::adopt(std::unique_ptr<Socket> socket) {
   const ClientSlots::Room room = slots_.find_room(origin);
   if (!room.found) {
     ++parts_.counts.refused_connections;
-    socket->send("-ERR max number of clients reached\r\n");
+    if (parts_.config.credentials == nullptr)
+      socket->send("-ERR max number of clients reached\r\n");
     return;
   }
   if (room.displaced) {
@@ -155,9 +157,9 @@ void RedisConnections::receive(RedisConnection& connection, Events events) {
       return maybe_close(connection);
     default:
       if (connection.tls_failure() != TlsFailure::kNone) {
-        parts_.owner.on_redis_event(fmt::format("redis client refused address={} error=\"{}\"",
+        parts_.owner.on_redis_event(fmt::format("redis client refused address={} error={}",
                                                 connection.remote_address().text(),
-                                                connection.close_reason()));
+                                                json_string(connection.close_reason())));
       }
       return close(connection);
   }

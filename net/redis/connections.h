@@ -35,6 +35,7 @@ class RedisConnections {
   // REQUIRES: RedisParts::is_stopping()
   void stop();
   // Returns true if no connection is left, not even a closed one with commands under way.
+  const ClientSlots& slots() const { return slots_; }
   bool is_empty() const { return free_indexes_.size() == connections_.size(); }
 
   // Returns true if no fenced write waits for its answer, and at a stop no command at all.

@@ -71,6 +71,7 @@ class RedisServer final : public FrontEnd {
   // subscriptions (see RedisParts::orphan_id).
   bool serves_orphans() const { return events_.serves_orphans(); }
   const AddressProbe* probe() const { return parts_.probe.get(); }
+  const ClientSlots& slots() const { return connections_.slots(); }
   const RedisCounts& counts() const { return parts_.counts; }
 
   // REQUIRES: reply() was the last call.

@@ -124,10 +124,15 @@ std::vector<ServerOption> make_table() {
        .help = "The address at which Redis clients can reach this node, if it differs from "
                "--redis-listen",
        .member = &Options::redis_advertise},
+      {.name = "redis_redirect",
+       .value = "",
+       .help = "Tell Redis clients to connect to the leader, instead of forwarding their requests",
+       .member = &Options::redis_redirect},
       {.name = "redis_forward",
        .value = "",
-       .help = "Forward the requests of Redis clients to the leader",
-       .member = &Options::redis_forward},
+       .help = "The opposite of redis_redirect",
+       .member = &Options::redis_forward,
+       .is_file_only = true},
       {.name = "redis_users",
        .value = "FILE",
        .help = "Read the users of the Redis port and their passwords from this file, which is "
@@ -385,6 +390,18 @@ std::string name_before(std::string_view text, int line, int column) {
   return std::string(text.substr(begin, end - begin));
 }
 
+// If `line` (counted from 0) of `text` begins with a name that has dashes, as a flag does, returns
+// the name that the file would need. Otherwise returns an empty string.
+std::string undashed_name(std::string_view text, int line) {
+  for (; line > 0; --line) text.remove_prefix(std::min(text.size(), text.find('\n') + 1));
+  text = trimmed(text.substr(0, text.find('\n')));
+  std::string name(text.substr(0, text.find_first_not_of("abcdefghijklmnopqrstuvwxyz_-")));
+  if (name.find('-') == std::string::npos) return {};
+  name.erase(0, name.find_first_not_of('-'));
+  std::ranges::replace(name, '-', '_');
+  return name;
+}
+
 // Receives the errors of the protobuf parser. Stores only the first error, because later ones are
 // often consequences of it, and adds the name of the option that has caused the error.
 class FirstErrorCollector final : public ProtoErrors {
@@ -401,6 +418,8 @@ class FirstErrorCollector final : public ProtoErrors {
 
  private:
   std::string explain(int line, int column, const std::string& message) const {
+    if (const std::string name = undashed_name(content_, line); !name.empty())
+      return "names have no dashes in this file" + advice_for(name);
     constexpr std::string_view kUnknown = " has no field named \"";
     const size_t at = message.find(kUnknown);
     if (at == std::string::npos) {
@@ -410,18 +429,24 @@ class FirstErrorCollector final : public ProtoErrors {
     }
     const size_t begin = at + kUnknown.size();
     const std::string name = message.substr(begin, message.find('"', begin) - begin);
-    std::vector<std::string> names;
     for (const ServerOption& option : server_options()) {
       if (option.is_flag_only && option.name == name) {
         return fmt::format("'{}' can be given only on the command line, as {}", name,
                            flag_of(name));
       }
-      if (!option.is_flag_only) names.push_back(option.name);
+    }
+    return fmt::format("there is no option '{}'{}", name, advice_for(name));
+  }
+
+  static std::string advice_for(const std::string& name) {
+    std::vector<std::string> names;
+    for (const ServerOption& option : server_options()) {
+      if (option.name == name) return fmt::format("; write '{}'", name);
+      if (!option.is_flag_only && !option.is_file_only) names.push_back(option.name);
     }
     const std::string closest = closest_word(name, names);
-    return fmt::format("there is no option '{}'{}", name,
-                       closest.empty() ? "; tallyd --help lists all options"
-                                       : fmt::format("; did you mean '{}'?", closest));
+    return closest.empty() ? "; tallyd --help lists all options"
+                           : fmt::format("; did you mean '{}'?", closest);
   }
 
   const std::string& path_;

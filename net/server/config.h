@@ -52,6 +52,8 @@ struct ServerOptions : NodeLimits {
   // What a follower does with requests of Redis clients that need the leader. True: it forwards
   // them to the leader. False: it tells the clients to connect to the leader.
   bool redis_forward = true;
+  bool redis_redirect = false;
+  bool redirects_redis() const { return redis_redirect || !redis_forward; }
   // The file with the users of the Redis port (net/redis/users.h). If empty, every client may use
   // all commands without a password.
   std::string redis_users;
@@ -117,6 +119,7 @@ struct ServerOption {
   // If true, the option can be given only on the command line. Such an option is meant for a single
   // start of the node, whereas the configuration file applies to every start.
   bool is_flag_only = false;
+  bool is_file_only = false;
 };
 
 // Returns all options, in the order of the help text.

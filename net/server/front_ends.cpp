@@ -20,7 +20,7 @@ std::string FrontEnds::start_redis(const ListenAddress& address, HeldSessions& s
   config.advertised = options_.redis_advertise;
   config.thresholds = options_.thresholds;
   config.seed = platform_.random_word();
-  config.forward = options_.redis_forward;
+  config.forward = !options_.redirects_redis();
   config.users_file = options_.redis_users;
   config.credentials = port_.config().credentials;
   config.allows_plain = options_.insecure;
@@ -36,7 +36,8 @@ std::string FrontEnds::start_redis(const ListenAddress& address, HeldSessions& s
 }
 
 std::string FrontEnds::start_records(const ListenAddress& address,
-                                     RecordsServer::SendToNode send_to_node) {
+                                     RecordsServer::SendToNode send_to_node,
+                                     RecordsServer::SeemsToCreate seems_to_create) {
   const HttpConfig http = {
       .connection_count_max = std::min(options_.connection_count_max, kHttpConnectionsMax),
       .credentials = port_.config().credentials,
@@ -50,7 +51,7 @@ std::string FrontEnds::start_records(const ListenAddress& address,
       platform_, http,
       SessionPoolConfig{
           .node = options_.id, .seed = seed, .secret = {secret, platform_.random_word()}},
-      std::move(send_to_node));
+      std::move(send_to_node), std::move(seems_to_create));
   records_->set_limits(options_);
   std::string error = records_->start(address);
   if (!error.empty()) return error;

@@ -22,13 +22,15 @@ class FrontEnds {
 
   // These functions return an error message, or an empty string.
   std::string start_redis(const ListenAddress& address, HeldSessions& sessions, RedisOwner& owner);
-  std::string start_records(const ListenAddress& address, RecordsServer::SendToNode send_to_node);
+  std::string start_records(const ListenAddress& address, RecordsServer::SendToNode send_to_node,
+                            RecordsServer::SeemsToCreate seems_to_create);
   // Destroys all front ends, which disconnects their clients.
   void close();
 
   bool is_empty() const { return all_.empty(); }
   // Each of these functions returns null if there is no such front end.
   RedisServer* redis() const { return redis_.get(); }
+  const RecordsServer* records() const { return records_.get(); }
   FrontEnd* owner_of(Endpoint endpoint) const;
 
   // See FrontEnd.

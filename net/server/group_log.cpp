@@ -75,6 +75,15 @@ void GroupLog::on_step(Time at, const Node& node, const Wal& wal, const GroupDir
     snapshot_damage_ = wal.snapshot_damage();
     line("warning", snapshot_damage_ + "; the node takes a new snapshot. Check the disk");
   }
+  if (const TimedCall& call = node.last_longest_call(); call.time > options_.heartbeat_interval) {
+    event(fmt::format(
+        "{} took {} ms, which is longer than a heartbeat. All groups of this node "
+        "have waited for it",
+        call.entry == LogIndex(0)
+            ? fmt::format("a query after entry {}", node.state().applied_index().value())
+            : fmt::format("applying entry {}", call.entry.value()),
+        call.time / std::chrono::milliseconds(1)));
+  }
   log_differences(node);
   if (!node.last_obstacle().empty()) {
     obstacle_ = node.last_obstacle().substr(0, kFrameTextBytesMax);

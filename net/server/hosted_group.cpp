@@ -13,6 +13,7 @@
 #include "core/records/request.h"
 #include "net/server/group_observer.h"
 #include "net/server/hash_reports.h"
+#include "net/server/near_limits.h"
 #include "net/server/node_commands.h"
 #include "net/server/node_status.h"
 
@@ -89,6 +90,7 @@ NodeConfig node_config(Platform& platform, const ServerOptions& options, const I
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);
   config.incarnation = platform.random_word();
   config.network_may_duplicate = false;
+  config.work_per_wake = options.thresholds.work_per_wake;
   return config;
 }
 
@@ -197,6 +199,7 @@ std::string HostedGroup::start_node() {
   NodeConfig config = node_config(process_.platform, options_, directory_.identity());
   config.raft.voters = node_file_.voters();
   config.raft.aligns_heartbeats = !is_only_group();
+  config.splits_entries = !has_counters_;  // the Redis port reads counters directly
   if (options_.observer != nullptr) options_.observer->configure(position_, config, log_config);
   wal_ = std::make_unique<Wal>(disk(), log_config);
   node_ = std::make_unique<Node>(config, clock, network, *wal_, machine_->make_new());
@@ -254,10 +257,15 @@ std::string HostedGroup::start_redis(const ListenAddress& address) {
 }
 
 std::string HostedGroup::start_records(const ListenAddress& address) {
-  const std::string error = front_ends_.start_records(address, [this](Envelope&& envelope) {
-    metrics_.on_request(/*from_client=*/true, [this] { return now(); });
-    submit_or_hold_request(std::move(envelope));
-  });
+  const std::string error = front_ends_.start_records(
+      address,
+      [this](Envelope&& envelope) {
+        metrics_.on_request(/*from_client=*/true, [this] { return now(); });
+        submit_or_hold_request(std::move(envelope));
+      },
+      [this](std::string_view put) {
+        return node_->state().machine().added_record_count(put, 0) > 0;
+      });
   if (!error.empty()) return "--http-listen: " + error;
   log_.line("info", fmt::format("listening for http address={}", options_.http_listen));
   return {};
@@ -637,6 +645,11 @@ void HostedGroup::apply_options() {
 // ---- Information about this node ----
 
 void HostedGroup::on_status_request(net::Status& status) {
+  describe(status);
+  add_near_limits(options_, process_.port, process_.hosted, status);
+}
+
+void HostedGroup::describe(net::Status& status) {
   status.set_id(options_.id.value());
   status.set_role("starting");
   status.set_not_ready("the node is starting");
@@ -684,7 +697,7 @@ void HostedGroup::write_status_file() {
 Metrics::Source HostedGroup::metrics() {
   const RedisServer* redis = front_ends_.redis();
   Metrics::Source source{&metrics_, {}, redis == nullptr ? nullptr : &redis->counts()};
-  on_status_request(source.status);
+  describe(source.status);
   return source;
 }
 

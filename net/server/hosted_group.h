@@ -46,6 +46,7 @@ class HostedGroup final : private Clock,
     Port& port;
     Logger& log;
     bool insecure;  // other computers can connect without TLS
+    const std::vector<std::unique_ptr<HostedGroup>>& hosted;
   };
 
   // `position` is the index of the group in `process.groups`.
@@ -99,6 +100,8 @@ class HostedGroup final : private Clock,
   DataDirectory& disk() const { return directory_.disk(); }
   const NodeFile& node_file() const { return node_file_; }
   Transport& transport() { return *transport_; }
+  const FrontEnds& front_ends() const { return front_ends_; }
+  const HeldSessions& sessions() const { return sessions_; }
   const PeerLinks& links() const { return transport_->links(); }
   // Returns true from a successful start_node() until the group fails or is closed.
   bool is_serving() const { return started_ && transport_ != nullptr && failure_.empty(); }
@@ -171,6 +174,7 @@ class HostedGroup final : private Clock,
 
   bool is_only_group() const { return process_.groups.size() == 1; }
   bool is_stopping() const { return is_stopping_; }
+  void describe(net::Status& status);
   void maybe_hand_over();
   std::string step(Time at);
   std::string after_step();

@@ -61,7 +61,7 @@ void describe_node(const Node& node, const Wal& wal, const ServerOptions& option
   status.set_keys_max(options.key_count_max);
   status.set_sessions_per_address_max(options.address_session_count_max);
   status.set_counters_max(options.record_count_max);
-  status.set_state_hash(node.state().state_hash());
+  if (!node.state().is_within_entry()) status.set_state_hash(node.state().state_hash());
   status.set_outvoted(raft.is_outvoted());
   for (net::Status::Peer& peer : *status.mutable_peers()) {
     const auto found = node.comparison().differences().find(NodeId(peer.id()));

@@ -19,6 +19,8 @@ constexpr Duration kLagMax = std::chrono::milliseconds(900);
 constexpr std::chrono::seconds kStallMin{3};
 // A group that has entries to commit, and commits none for this many election timeouts, is stalled.
 constexpr int kCommitStallTimeouts = 2;
+constexpr Duration kSlowCommitMin = std::chrono::seconds(1);
+constexpr Duration kSlowCommitMemory = std::chrono::seconds(15);
 
 }  // namespace
 
@@ -41,6 +43,14 @@ void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {
 }
 
 void Readiness::watch_commits(const Raft& raft, Time now) {
+  leading_since_ = raft.is_leader() ? std::min(leading_since_, now) : kNever;
+  if (!raft.is_leader()) slow_commits_ = {};
+  // A slow disk has a warning of its own.
+  const Time since = std::max(commit_awaited_since_, leading_since_);
+  if (commit_index_ != raft.commit_index() &&
+      since <= now - std::max(kSlowCommitMin, Patience::kFactor * raft.disk_time())) {
+    slow_commits_ = {slow_commits_[1], SlowCommit{now, now - since}};
+  }
   if (commit_index_ != raft.commit_index()) commit_awaited_since_ = kNever;
   commit_index_ = raft.commit_index();
   const auto leaders = last_indexes_.find(raft.leader());
@@ -62,6 +72,13 @@ void Readiness::judge(const Raft& raft, Duration election_timeout, Time now,
   if (commit_awaited_since_ <= now - kCommitStallTimeouts * patience) {
     status.set_commit_stalled_ms(
         static_cast<uint64_t>((now - commit_awaited_since_) / std::chrono::milliseconds(1)));
+  }
+  for (const SlowCommit& commit : slow_commits_) {
+    if (commit.at < now - kSlowCommitMemory) continue;
+    status.set_slow_commits(status.slow_commits() + 1);
+    status.set_slow_commit_ms(
+        std::max(status.slow_commit_ms(),
+                 static_cast<uint64_t>(commit.time / std::chrono::milliseconds(1))));
   }
   status.set_doubts_leader(raft.doubts_leader());
   std::vector<NodeId> answering{raft.id()};

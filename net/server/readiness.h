@@ -1,6 +1,7 @@
 // Readiness: whether a node can answer its clients at this moment, for /readyz and for the status.
 #pragma once
 
+#include <array>
 #include <map>
 #include <string>
 
@@ -21,8 +22,8 @@ class Readiness {
   void watch_commits(const Raft& raft, Time now);
   // The node has asked for this many writes to its log, and this many of them are durable.
   void on_writes(uint64_t count, uint64_t durable_count, Time now);
-  // Fills in `lacks_quorum`, `disk_stalled_seconds`, `commit_stalled_ms`, `doubts_leader` and
-  // `not_ready`, partly from the rest of `status`.
+  // Fills in `lacks_quorum`, `disk_stalled_seconds`, `commit_stalled_ms`, `slow_commits`,
+  // `doubts_leader` and `not_ready`, partly from the rest of `status`.
   void judge(const Raft& raft, Duration election_timeout, Time now, net::Status& status) const;
 
  private:
@@ -40,6 +41,13 @@ class Readiness {
   // Since when this node or its leader has had entries after `commit_index_`, whoever has led.
   LogIndex commit_index_;
   Time commit_awaited_since_ = kNever;
+  // Since when this node leads, and its last two slow commits since then, the older one first.
+  struct SlowCommit {
+    Time at = Time::min();
+    Duration time = {};
+  };
+  Time leading_since_ = kNever;
+  std::array<SlowCommit, 2> slow_commits_{};
   uint64_t write_count_ = 0;
   uint64_t durable_write_count_ = 0;
   Time writing_since_;  // without progress

@@ -58,6 +58,7 @@ void Server::close() {
   port_ = nullptr;
   for (PortAddress* port : {&main_port_, &redis_port_, &http_port_, &metrics_port_})
     port->lookup = nullptr;
+  member_ports_.clear();
   enter(Step::kClosing, platform_.now() + kCloseTimeout);
 }
 

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -100,6 +101,7 @@ class Server final {
   void look_up(PortAddress& port, std::string flag, std::string text);
   void continue_start();
   std::string prepare();
+  std::string check_loopback_names();
   std::string secure_ports();
   PortConfig port_config();
   std::string create_groups();
@@ -140,6 +142,8 @@ class Server final {
   PortAddress redis_port_;
   PortAddress http_port_;
   PortAddress metrics_port_;
+  // The members' addresses, without flags. Looked up only if this node's own means loopback.
+  std::deque<PortAddress> member_ports_;
   Time retry_lock_at_;
   size_t opened_count_ = 0;         // how many groups have opened their directories
   size_t locked_count_ = 0;         // how many have locked them, too

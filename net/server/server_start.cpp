@@ -26,6 +26,13 @@ std::string listen_address(const ServerOptions& options) {
   return self->address;
 }
 
+// Debian maps the name of a computer to 127.0.1.1, so a name can mean loopback by surprise.
+bool is_loopback_in_disguise(const ListenAddress& address) {
+  const std::optional<HostAndPort> name = HostAndPort::parse(address.text);
+  return name && !name->numeric() && name->host != "localhost" && !address.candidates.empty() &&
+         address.candidates.front().is_loopback();
+}
+
 std::unique_ptr<StateMachine> make_machine(GroupOption::Kind kind, const StateMachine& own) {
   switch (kind) {
     case GroupOption::Kind::kCounters: return std::make_unique<Counters>();
@@ -74,7 +81,7 @@ void Server::look_up(PortAddress& port, std::string flag, std::string text) {
     return;
   }
   port.lookup = platform_.resolve(*name, [this, &port](Resolved resolved) {
-    if (resolved.addresses.empty() && failure_.empty()) {
+    if (resolved.addresses.empty() && failure_.empty() && !port.flag.empty()) {
       failure_ =
           fmt::format("{}: cannot look up {}: {}", port.flag, port.address.text, resolved.error);
     }
@@ -102,6 +109,13 @@ std::string Server::prepare() {
   for (const PortAddress* port : {&main_port_, &redis_port_, &http_port_, &metrics_port_}) {
     if (port->lookup != nullptr) return {};
   }
+  if (is_loopback_in_disguise(main_port_.address) && member_ports_.empty()) {
+    for (const PeerAddress& member : options_.members)
+      look_up(member_ports_.emplace_back(), "", member.address);
+  }
+  if (std::ranges::any_of(member_ports_, [](const auto& port) { return port.lookup != nullptr; }))
+    return {};
+  if (std::string error = check_loopback_names(); !error.empty()) return error;
   const std::vector<SocketAddress>& redis = redis_port_.address.candidates;
   if (!redis.empty() && redis.front().is_wildcard() && options_.redis_advertise.empty()) {
     return fmt::format(
@@ -116,6 +130,31 @@ std::string Server::prepare() {
   }
   if (error.empty()) enter(Step::kLocking, kNever);
   return error;
+}
+
+// Returns an error message if this node would listen where the other members cannot reach it.
+std::string Server::check_loopback_names() {
+  const auto remote = std::ranges::find_if(member_ports_, [](const PortAddress& port) {
+    return !port.address.candidates.empty() && !port.address.candidates.front().is_loopback();
+  });
+  for (const PortAddress* port : {&main_port_, &redis_port_, &http_port_, &metrics_port_}) {
+    if (!is_loopback_in_disguise(port->address)) continue;
+    const SocketAddress& address = port->address.candidates.front();
+    const std::string flag = port == &main_port_ ? "--listen" : port->flag;
+    std::string name = flag.substr(2);
+    std::ranges::replace(name, '-', '_');
+    const bool is_cut_off = port == &main_port_ && remote != member_ports_.end();
+    const std::string text = fmt::format(
+        "{0}: on this computer, {1} means the loopback address {2} (see /etc/hosts), so {3} cannot "
+        "connect. To listen on all addresses, write {4}: \"0.0.0.0:{5}\" in the configuration "
+        "file, or give {6} 0.0.0.0:{5}",
+        port->flag, port->address.text, address.host(),
+        is_cut_off ? "the node at " + remote->address.text : "other computers", name, address.port,
+        flag);
+    if (is_cut_off) return text;
+    log("warning", text);
+  }
+  return {};
 }
 
 // Makes sure that other computers can connect only with TLS, unless --insecure is set. Loads the
@@ -172,7 +211,8 @@ PortConfig Server::port_config() {
 std::string Server::create_groups() {
   port_ = std::make_unique<Port>(platform_, port_config(),
                                  [this](const std::string& text) { log_.event(text); });
-  const HostedGroup::Process process{options_, group_options_, platform_, *port_, log_, insecure_};
+  const HostedGroup::Process process{options_, group_options_, platform_, *port_,
+                                     log_,     insecure_,      groups_};
   const bool wants_redis = !options_.redis_listen.empty();
   const bool wants_http = !options_.http_listen.empty();
   const std::string& data = options_.data_directory;
@@ -197,7 +237,7 @@ std::string Server::create_groups() {
   const auto warn_if = [&](bool is_idle, std::string_view flag, std::string_view needed) {
     if (is_idle) log("warning", fmt::format("{} has no effect without {}", flag, needed));
   };
-  warn_if(!wants_redis && !options_.redis_forward, "--redis-redirect", "--redis-listen");
+  warn_if(!wants_redis && options_.redirects_redis(), "--redis-redirect", "--redis-listen");
   warn_if(!wants_redis && options_.redis_group != defaults.redis_group, "--redis-group",
           "--redis-listen");
   warn_if(!wants_http && options_.http_group != defaults.http_group, "--http-group",

@@ -15,8 +15,8 @@ namespace {
 constexpr int kEventBurstMax = 10;
 // On average, event() writes at most one line in this time.
 constexpr Duration kEventInterval = std::chrono::milliseconds(200);
-// The maximum length of a line. Stderr may be a pipe, and a writable pipe is only guaranteed to
-// accept this many bytes without blocking. A longer write could block the node.
+// The maximum length of a line. Stderr may be a pipe that several programs share, and a longer
+// write could be mixed with theirs.
 constexpr size_t kLineBytesMax = 4096;
 
 }  // namespace

@@ -20,6 +20,11 @@ struct Thresholds {
   // Waiting speeds up 16 clients, but slows down 64, because the processors idle meanwhile.
   size_t answered_clients_max = 24;
 
+  // ---- The state machine
+
+  // NodeConfig::work_per_wake (core/node/config.h). May be 0.
+  Duration work_per_wake = std::chrono::milliseconds(5);
+
   // ---- Reading from clients
 
   // In one turn, each port reads about this many bytes from all its clients together, so that many

@@ -5,6 +5,8 @@
 #include <utility>
 #include <variant>
 
+#include "core/text.h"
+
 namespace tally {
 
 void ClientGate::on_request(const Sender& sender, Envelope& envelope) {
@@ -81,8 +83,8 @@ std::string ClientGate::permission_error(const Sender& sender, NativeCommand com
   if (sender.permission >= needed) return {};
   std::string error = fmt::format("this needs a certificate with the permission '{}', not '{}'",
                                   to_string(needed), to_string(sender.permission));
-  owner_.on_transport_event(
-      fmt::format("request refused address={} error=\"{}\"", sender.connection->address(), error));
+  owner_.on_transport_event(fmt::format("request refused address={} error={}",
+                                        sender.connection->address(), json_string(error)));
   return error;
 }
 
@@ -108,8 +110,8 @@ std::string ClientGate::begin_opening_session(const Sender& sender, Envelope& en
     pending_sessions_[endpoint.value()] = {envelope.from, origin};
     envelope.from = endpoint;
   } else {
-    owner_.on_transport_event(
-        fmt::format("session refused address={} error=\"{}\"", connection.address(), error));
+    owner_.on_transport_event(fmt::format("session refused address={} error={}",
+                                          connection.address(), json_string(error)));
   }
   return error;
 }

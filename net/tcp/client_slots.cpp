@@ -25,6 +25,12 @@ ClientSlots::Room ClientSlots::find_room(Origin origin) const {
   return {.found = true, .displaced = most->second.connections.front()};
 }
 
+size_t ClientSlots::largest_share() const {
+  size_t most = 0;
+  for (const auto& [origin, entry] : origins_) most = std::max(most, entry.connections.size());
+  return most;
+}
+
 void ClientSlots::enter(uint64_t connection, Origin origin, Slot& slot) {
   CHECK(slot.entry == nullptr && count_ < count_max_);
   OriginEntry& entry = origins_[origin.value()];

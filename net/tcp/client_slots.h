@@ -53,6 +53,8 @@ class ClientSlots {
   void leave(Slot& slot);
 
   size_t count() const { return count_; }
+  // The most connections that one address has.
+  size_t largest_share() const;
   size_t free_count() const { return count_max_ - count_; }
 
  private:

@@ -9,6 +9,12 @@
 namespace tally {
 namespace {
 
+// The timeout for unacknowledged data also ends a connection whose receiver does not read (tcp(7)).
+constexpr Duration kClientPauseMax = std::chrono::seconds(10);
+
+}  // namespace
+namespace {
+
 // If the send buffer has grown beyond this size in a burst of messages, its memory is freed as soon
 // as the buffer is empty.
 constexpr size_t kIdleSendBufferBytesMax = size_t{1} << 20;
@@ -66,6 +72,7 @@ void Connection::close() {
 
 void Connection::set_of_client() {
   of_client_ = true;
+  if (stream_.is_open()) stream_.set_unacknowledged_timeout(kClientPauseMax);
   stream_.watch(kOfClient | kReadable, *this);
 }
 

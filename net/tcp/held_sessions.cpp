@@ -44,6 +44,16 @@ void HeldSessions::finish_reservation(Origin origin, LogIndex session) {
   if (session_count_ > cleanup_threshold_) remove_all_expired();
 }
 
+uint64_t HeldSessions::largest_share() const {
+  uint64_t most = 0;
+  // allow(unordered-iteration): it only finds the maximum
+  for (const auto& [origin, entry] : by_origin_) {
+    if (entry.sessions.size() <= most) continue;
+    most = std::max(most, static_cast<uint64_t>(std::ranges::count_if(entry.sessions, is_open_)));
+  }
+  return most;
+}
+
 void HeldSessions::remove_expired(OriginEntry& entry) {
   session_count_ -=
       std::erase_if(entry.sessions, [&](LogIndex session) { return !is_open_(session); });

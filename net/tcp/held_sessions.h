@@ -42,6 +42,8 @@ class HeldSessions {
   // How many requests for a new session were refused because the client's IP address already had
   // too many sessions.
   uint64_t refused_count() const { return refused_count_; }
+  // The most open sessions that one address has.
+  uint64_t largest_share() const;
 
  private:
   // The sessions of all clients with the same IP address.

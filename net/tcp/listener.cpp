@@ -52,8 +52,9 @@ void Listener::pause(Duration duration) {
 void Listener::on_ready(Events /*events*/) {
   for (int i = 0; i < kAcceptsPerTurn && resume_ == nullptr; ++i) {
     Opened<Socket> opened = socket_->accept();
-    // Without descriptors or memory, the socket stays ready, so the event loop would spin.
-    if (opened.status == SocketStatus::kNoResources) pause(kAcceptRetryDelay);
+    // Without descriptors, memory or permission, the socket stays ready, so the loop would spin.
+    if (opened.status == SocketStatus::kNoResources || opened.status == SocketStatus::kDenied)
+      pause(kAcceptRetryDelay);
     if (opened.socket == nullptr) return;
     on_accept_(std::move(opened.socket));
   }

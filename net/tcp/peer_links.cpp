@@ -7,6 +7,7 @@
 
 #include "core/draw.h"
 #include "core/next_multiple.h"
+#include "core/text.h"
 #include "net/identity/refusal_text.h"
 
 namespace tally {
@@ -271,8 +272,8 @@ void PeerLinks::fail_link(Peer& peer, Link& link, const std::string& why) {
   peer.tried = true;
   // Log each failure only once, and not again after every unsuccessful attempt to reconnect.
   if (was_ready || peer.error.empty() || (peer.refusal != net::REFUSAL_NONE && why != peer.error)) {
-    owner_.on_transport_event(fmt::format("peer not reached id={} address={} error=\"{}\"",
-                                          peer.id.value(), link.address, why));
+    owner_.on_transport_event(fmt::format("peer not reached id={} address={} error={}",
+                                          peer.id.value(), link.address, json_string(why)));
   }
   peer.error = why;
   report_if_gone(peer.id);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "core/text.h"
 
 namespace tally {
 namespace {
@@ -262,8 +263,8 @@ void Port::close_inbound(Inbound& inbound) {
 
 // Closes a connection whose other side has broken the protocol, and logs the reason.
 void Port::close_for_protocol_error(Inbound& inbound, std::string_view why) {
-  on_event_(
-      fmt::format("connection closed address={} error=\"{}\"", inbound.connection->address(), why));
+  on_event_(fmt::format("connection closed address={} error={}", inbound.connection->address(),
+                        json_string(why)));
   close_inbound(inbound);
 }
 
@@ -488,8 +489,8 @@ void Port::greet_clients_again(uint64_t group_id) {
 // Refuses a handshake. The answer contains only the general reason, because the sender may be an
 // attacker. This node's text log contains the details.
 void Port::refuse(Inbound& inbound, uint64_t group_id, const Verdict& verdict) {
-  on_event_(fmt::format("refused an incoming connection address={} error=\"{}\"",
-                        inbound.connection->address(), verdict.error));
+  on_event_(fmt::format("refused an incoming connection address={} error={}",
+                        inbound.connection->address(), json_string(verdict.error)));
   net::NetMessage message;
   message.mutable_hello_reply()->set_refusal(verdict.refusal);
   message.mutable_hello_reply()->set_directory_id(verdict.directory_id);
@@ -633,7 +634,7 @@ void Port::on_broken(Connection& connection, const std::string& why) {
   // A new client greets all nodes, and leaves those that it does not need, even in the handshake.
   if (!is_normal_end) {
     const std::string id = peer == kNoNode ? "" : fmt::format(" id={}", peer.value());
-    on_event_(fmt::format("connection lost{} error=\"{}\"", id, why));
+    on_event_(fmt::format("connection lost{} error={}", id, json_string(why)));
   }
   erase_inbound(connection.tag());
   if (peer == kNoNode) return;

@@ -196,6 +196,7 @@ class Port final : private ConnectionOwner {
   }
   // Adds the numbers of connections to `status`.
   void add_status(net::Status& status) const;
+  const ClientSlots& slots() const { return slots_; }
   // REQUIRES: flush() was the last call.
   void check_invariants() const;
 

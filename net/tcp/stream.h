@@ -40,6 +40,7 @@ class Stream {
   const SocketAddress& remote_address() const { return remote_address_; }
   Origin origin() const { return remote_address_.origin(); }
 
+  void set_unacknowledged_timeout(Duration time) { socket_->set_unacknowledged_timeout(time); }
   // Like Socket::watch(), but does nothing if the stream is closed or nothing would change.
   void watch(Events events, Watcher& watcher);
   // Makes the next poll report an edge-triggered socket again if it is still ready.

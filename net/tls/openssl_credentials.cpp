@@ -167,7 +167,9 @@ std::string OpenSslCredentials::load() {
                                   : "no certificate in PEM format",
                        last_error());
   }
-  if (SSL_CTX_use_PrivateKey_file(context, key.c_str(), SSL_FILETYPE_PEM) != 1) {
+  // OpenSSL has a slot for each type of key, so it takes a key of another type without a word.
+  if (SSL_CTX_use_PrivateKey_file(context, key.c_str(), SSL_FILETYPE_PEM) != 1 ||
+      SSL_CTX_check_private_key(context) != 1) {
     return fmt::format(
         "{}: not the private key of {}, or the key is protected by a passphrase ({})", key,
         certificate, last_error());

@@ -132,7 +132,9 @@ void GeneralOracles::check_committed(const RunningNode& running, const NodeStatu
 }
 
 void GeneralOracles::check_state(const RunningNode& running, LogIndex applied) {
-  const uint64_t hash = running.node.state_hash().value_or(0);
+  const std::optional<uint64_t> shown = running.node.state_hash();
+  if (!shown) return;
+  const uint64_t hash = *shown;
   const State& first = states_.try_emplace(applied, State{running.id, hash}).first->second;
   if (first.hash == hash) return;
   violate(Oracle::kStateMachineSafety, "the same entries lead to different states",

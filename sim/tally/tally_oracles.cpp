@@ -260,7 +260,8 @@ void TallyOracles::after_step(const TallyHost& host) {
   std::erase_if(store.replacements, [&](const Replacement& replacement) {
     return replacement.persist_number <= node.durable_persist_number();
   });
-  if (node.state().applied_index() != store.applied_index) check_applied(host, store);
+  if (node.state().applied_index() != store.applied_index && !node.state().is_within_entry())
+    check_applied(host, store);
   reads_.after_step(host);
   answers().after_step(host, node);
   // The oracles explain a violation better, so they come first.

@@ -74,7 +74,7 @@ def test_a_planned_stop_answers_the_requests_of_tallyctl_and_http():
         node = leader % 3 + 1
         peers = f"{node}={cluster.address(node)}"
         requests = {
-            "HTTP": lambda: cluster.ask(node, "PUT", "t/records/a", {"labels": {}})[0] == 200,
+            "HTTP": lambda: cluster.ask(node, "PUT", "t/records/a", {"labels": {}})[0] < 300,
             "tallyctl": lambda: cluster.ctl("--group", "metadata", "select", "t", peers=peers)}
         for name, ask in requests.items():
             cluster.wait_until_ready()
@@ -227,7 +227,7 @@ def test_web_pages_do_not_reach_the_records_on_loopback():
         expect(request(web, "GET")[0] == 404, "a refused request was applied")
         for own in ({}, {"Host": f"LocalHost:{port}"}, {"Host": "[::1]:80"},
                     {"Origin": f"http://127.0.0.1:{port}"}):
-            expect(request(web, "PUT", empty, **own)[0] == 200, own)
+            expect(request(web, "PUT", empty, **own)[0] == (200 if own else 201), own)
 
 
 def test_http_follows_the_standard():
@@ -235,7 +235,7 @@ def test_http_follows_the_standard():
     with Records(nodes=1) as cluster, connect(cluster, 1) as web:
         cluster.wait_until_ready()
         expect(request(web, "PUT", empty, If_Match="*")[0] == 412, "the record is missing")
-        expect(request(web, "PUT", iter([empty[:5], empty[5:]]), If_None_Match="*")[0] == 200,
+        expect(request(web, "PUT", iter([empty[:5], empty[5:]]), If_None_Match="*")[0] == 201,
                "a body in chunks")
         expect(request(web, "PUT", empty, If_None_Match="*")[0] == 412, "the record exists")
         _, headers, body = request(web, "GET")

@@ -71,7 +71,7 @@ def test_records_over_http():
         for number, labels in enumerate(({"env": "prod", "cpu": "8"}, {"env": "qa"}, {}), 1):
             status, answer = cluster.ask(number, "PUT", f"hosts/records/h{number}",
                                          {"labels": labels})
-            expect((status, answer["count"], answer["version"]) == (200, 1, number), answer)
+            expect((status, answer["count"], answer["version"]) == (201, 1, number), answer)
             # Every node shows the new record at once.
             for node in cluster.ids:
                 status, found = cluster.ask(node, "GET", f"hosts/records/h{number}")
@@ -137,7 +137,7 @@ def test_only_a_star_changes_all_records():
 def test_a_read_without_a_majority_fails_at_once():
     with Records() as cluster:
         cluster.wait_until_ready()
-        expect(cluster.ask(1, "PUT", "hosts/records/h1", {"labels": {}})[0] == 200, "no answer")
+        expect(cluster.ask(1, "PUT", "hosts/records/h1", {"labels": {}})[0] == 201, "no answer")
         cluster.kill(2)
         cluster.kill(3)
         until = time.monotonic() + 20
@@ -163,7 +163,7 @@ def test_certificates_set_the_permissions_of_http_clients():
             cluster.security = security["writer"]
             cluster.wait_until_ready()
             status, answer = cluster.ask(1, "PUT", "hosts/records/h1", {"labels": {}})
-            expect(status == 200, answer)
+            expect(status == 201, answer)
             cluster.security = security["reader"]
             answer = cluster.ask(1, "GET", "hosts/records")
             expect(ids(answer) == ["h1"], answer)

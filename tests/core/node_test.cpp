@@ -21,11 +21,12 @@ using std::chrono::milliseconds;
 
 class MemoryClock final : public Clock {
  public:
-  Time now() override { return now_; }
+  Time now() override { return now_ += tick_; }
   void set_deadline(Time deadline) override { deadline_ = deadline; }
 
   Time now_{std::chrono::hours(5)};
   Time deadline_ = kNever;
+  Duration tick_{};  // so long takes each call of the state machine
 };
 
 class MemoryNetwork final : public Network {
@@ -2122,6 +2123,44 @@ TEST_F(NodeTest, ConfigErrorDescribesInvalidOptions) {
   config = config_;
   config.session_count_max = 0;
   EXPECT_NE(config_error(config).find("session"), std::string::npos);
+}
+
+TEST_F(NodeTest, SlowQueriesAreSpreadOverSeveralWakeUps) {
+  lead_with_session();
+  for (uint64_t id = 1; id <= 5; ++id) queue_request(id, QueryRequest{value_query("hits")});
+  node_->wake();
+  clock_.tick_ = milliseconds(3);
+  keep_leading();
+  for (const size_t waiting_count : {3U, 1U}) {
+    EXPECT_EQ(node_->waiting_count(), waiting_count);
+    EXPECT_LE(clock_.deadline_, clock_.now_);
+    EXPECT_EQ(node_->last_longest_call().time, milliseconds(3));
+    node_->wake();
+  }
+  for (uint64_t id = 1; id <= 5; ++id) EXPECT_EQ(answer(id)->outcome, Outcome::kOk);
+}
+
+TEST_F(NodeTest, NobodySeesTheStateWithinASlowEntry) {
+  config_.splits_entries = true;
+  lead_with_session();
+  for (uint64_t id = 1; id <= 3; ++id) queue_increment(id, 1);
+  node_->wake();
+  sync_all();
+  clock_.tick_ = milliseconds(6);
+  acknowledge(3);
+  EXPECT_EQ(node_->last_longest_call().entry, LogIndex(3));
+  node_->request_snapshot();
+  EXPECT_FALSE(node_->begin_export(100));
+  request(9, QueryRequest{.query = value_query("hits"), .at_least = {Term(1), LogIndex(2)}});
+  EXPECT_TRUE(node_->state().is_within_entry());
+  EXPECT_EQ(node_->waiting_count(), 4U);
+  EXPECT_FALSE(storage_.snapshot_call_pending_);
+  EXPECT_LE(clock_.deadline_, clock_.now_);
+  node_->wake();
+  EXPECT_EQ(answer(3)->reply, ok_response(3, 3).reply);
+  EXPECT_EQ(answer(9)->index, LogIndex(3));
+  node_->wake();
+  EXPECT_EQ(storage_.writing_.last.index, LogIndex(3));
 }
 
 }  // namespace

@@ -9,13 +9,19 @@
 //   bad_read     pread() fails with EIO for the files whose names begin with this file's text
 //   bad_stat     fstatat() fails with EIO for the name in line 1, after line 2's number of calls
 //   bad_readdir  the same for readdir(), when it comes to that name
+//   fails_CALL   the call CALL fails with the errno in this file; with EINTR, every second time
 //   NAME.test    line N has the addresses that look-up N of this name finds, with spaces between
 //                them. The last line also serves later look-ups. An empty line is a failure
 #include <dirent.h>
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <netdb.h>
+#include <pthread.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/random.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -32,6 +38,7 @@
 #include <string>
 #include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 namespace {
@@ -81,6 +88,25 @@ bool fails_for(std::string_view behaviour, std::string_view name) {
   return fails;
 }
 
+// Returns true, and sets errno, if the call shall fail.
+bool is_failing(const std::string& call) {
+  thread_local std::string interrupted;
+  const int before = errno;
+  const std::vector<std::string> lines = lines_of("fails_" + call);
+  errno = before;
+  if (lines.empty()) return false;
+  const int code = std::stoi(lines.front());
+  if (code == EINTR && std::exchange(interrupted, interrupted == call ? "" : call) == call)
+    return false;
+  errno = code;
+  return true;
+}
+
+template <class Result, class... Arguments>
+Result unless_failing(const char* call, Arguments... arguments) {
+  return is_failing(call) ? -1 : next<Result(Arguments...)>(call)(arguments...);
+}
+
 }  // namespace
 
 // The C library declares these functions with reserved names for their parameters.
@@ -89,11 +115,47 @@ extern "C" {
 
 int epoll_pwait2(int epoll, epoll_event* events, int count, const timespec* timeout,
                  const sigset_t* signals) {
+  if (is_failing("epoll_pwait2")) return -1;
   if (!is_on("old_kernel")) {
     return next<decltype(epoll_pwait2)>("epoll_pwait2")(epoll, events, count, timeout, signals);
   }
   errno = ENOSYS;
   return -1;
+}
+
+int epoll_create1(int flags) { return unless_failing<int>("epoll_create1", flags); }
+
+int epoll_ctl(int epoll, int operation, int fd, epoll_event* event) {
+  if (operation != EPOLL_CTL_DEL && is_failing("epoll_ctl")) return -1;
+  return next<int(int, int, int, epoll_event*)>("epoll_ctl")(epoll, operation, fd, event);
+}
+
+int eventfd(unsigned count, int flags) { return unless_failing<int>("eventfd", count, flags); }
+
+int signalfd(int fd, const sigset_t* signals, int flags) {
+  return unless_failing<int>("signalfd", fd, signals, flags);
+}
+
+int pthread_create(pthread_t* thread, const pthread_attr_t* attributes, void* (*run)(void*),
+                   void* argument) {
+  const int result = unless_failing<int>("pthread_create", thread, attributes, run, argument);
+  return result < 0 ? errno : result;
+}
+
+int accept4(int fd, sockaddr* address, socklen_t* bytes, int flags) {
+  return unless_failing<int>("accept4", fd, address, bytes, flags);
+}
+
+ssize_t recv(int fd, void* data, size_t length, int flags) {
+  return unless_failing<ssize_t>("recv", fd, data, length, flags);
+}
+
+ssize_t send(int fd, const void* data, size_t length, int flags) {
+  return unless_failing<ssize_t>("send", fd, data, length, flags);
+}
+
+ssize_t getrandom(void* data, size_t length, unsigned flags) {
+  return unless_failing<ssize_t>("getrandom", data, length, flags);
 }
 
 ssize_t write(int fd, const void* data, size_t length) {
@@ -139,6 +201,7 @@ int openat(int directory, const char* name, int flags, ...) {
   va_start(rest, flags);
   const mode_t mode = (flags & O_CREAT) != 0 ? va_arg(rest, mode_t) : 0;
   va_end(rest);
+  if (is_failing("openat")) return -1;
   if ((flags & O_CREAT) == 0 || !is_on("no_inodes") || faccessat(directory, name, F_OK, 0) == 0) {
     return next<int(int, const char*, int, ...)>("openat")(directory, name, flags, mode);
   }
@@ -147,7 +210,7 @@ int openat(int directory, const char* name, int flags, ...) {
 }
 
 int fstatvfs(int fd, struct statvfs* status) {
-  const int result = next<int(int, struct statvfs*)>("fstatvfs")(fd, status);
+  const int result = unless_failing<int>("fstatvfs", fd, status);
   if (result == 0 && is_on("no_inodes")) {
     status->f_files = 100;
     status->f_ffree = status->f_favail = 0;

@@ -91,7 +91,8 @@ void RecordClient::on_wake() {
 void RecordClient::judge(const HttpConnection::Response& response) const {
   const int code = response.code;
   if (code == 0 && machine_.env().tcp->was_disturbed(connection_->socket())) return;
-  const bool is_value = code == 200 || (code == 404 && step_ == Step::kReading);
+  const bool is_value =
+      step_ == Step::kReading ? code == 200 || code == 404 : code == (creates_ ? 201 : 200);
   const bool is_conflict =
       (code == 409 || code == 412) && step_ == Step::kWriting && !is_at_limit(response);
   if (is_value || is_conflict) return machine_.oracles().count_answer(is_value);
@@ -120,6 +121,7 @@ void RecordClient::on_read(const HttpConnection::Response& response) {
 
 // Takes turns between the ways in which a request can have a condition, and a body.
 void RecordClient::write(int64_t version) {
+  creates_ = version == 0;
   std::string line =
       fmt::format("{} {}", version != 0 && id_.sequence % 5 == 0 ? "PATCH" : "PUT", path());
   std::string condition;
@@ -144,7 +146,7 @@ void RecordClient::write(int64_t version) {
 }
 
 void RecordClient::on_written(const HttpConnection::Response& response) {
-  if (response.code == 200) return end(counter_result({.value = new_value_}));
+  if (response.code == (creates_ ? 201 : 200)) return end(counter_result({.value = new_value_}));
   const bool is_unknown = response.code == 0 || response.code == 504;
   end({.status = is_unknown ? Operation::Status::kUnknown : Operation::Status::kFailed});
 }

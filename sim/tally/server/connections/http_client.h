@@ -73,6 +73,7 @@ class RecordClient {
   OperationId id_;
   ClientOperation operation_;
   VirtualTime begun_at_{};
+  bool creates_ = false;  // the write is for a record that does not exist
   int64_t new_value_ = 0;
 };
 

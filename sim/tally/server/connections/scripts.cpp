@@ -57,7 +57,7 @@ std::span<const Script> ordinary_scripts() {
         {"TALLY.INCRBY ~ -3 ONCE a", "0"}}},
       {kHttp,
        {{"GET T/a", "404 *"},
-        {"PUT T/a\n{\"labels\":{}}", R"(200 {"count":1,*)"},
+        {"PUT T/a\n{\"labels\":{}}", R"(201 {"count":1,*)"},
         {"GET T/a", R"(200 {"records":[{"id":"a",*)"}}},
       {kMonitor, {{"GET /readyz", "200 *"}}},
   };

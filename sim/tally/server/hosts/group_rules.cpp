@@ -17,7 +17,10 @@ class NodeView final : public SystemNode {
     const Entry& found = node_.raft().log().at(index);
     return {found.term, found.data.view()};
   }
-  std::optional<uint64_t> state_hash() const override { return node_.state().machine().hash(); }
+  std::optional<uint64_t> state_hash() const override {
+    if (node_.state().is_within_entry()) return std::nullopt;
+    return node_.state().machine().hash();
+  }
 
   void receive(NodeId /*from*/, std::string_view /*bytes*/) override {}
   void request(SystemRequest /*request*/) override {}

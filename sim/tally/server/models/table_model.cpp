@@ -163,9 +163,10 @@ TableModel::Response TableModel::write(const TableRequest& request, const Respon
     if (request.version && records_[id].version > *request.version)
       return refusal_with(409, "version");
   }
+  const bool creates = ids.empty() && !request.id.empty() && request.method == "PUT";
   if (ids.empty() && !request.id.empty()) {
     if (request.version.value_or(0) != 0) return refusal_with(409, "does not exist");
-    if (request.method == "PUT") ids.push_back(request.id);
+    if (creates) ids.push_back(request.id);
   }
   std::map<std::string, Labels> changed;
   for (const std::string& id : ids) {
@@ -181,7 +182,7 @@ TableModel::Response TableModel::write(const TableRequest& request, const Respon
     records_[id] = {std::move(labels), version_};
     if (request.method == "DELETE") records_.erase(id);
   }
-  return {200, fmt::format(R"({{"count":{},{}}})", changed.size(), position)};
+  return {creates ? 201 : 200, fmt::format(R"({{"count":{},{}}})", changed.size(), position)};
 }
 
 }  // namespace tally::sim

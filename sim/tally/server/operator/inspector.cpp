@@ -41,7 +41,7 @@ void Inspector::on_node_step(const ServerHost& host) {
 
 void Inspector::on_state(size_t group, const Node& node) {
   if (node.raft().is_leader()) has_led_[group] = true;
-  if (backup_ == nullptr) return;
+  if (backup_ == nullptr || node.state().is_within_entry()) return;
   states_[group].after.try_emplace(node.state().applied_index(), node.state());
 }
 

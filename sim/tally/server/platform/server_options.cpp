@@ -25,6 +25,7 @@ Thresholds thresholds_of(const Params::Server& server) {
     thresholds.all_clients_read_bytes = thresholds.client_read_bytes_min = bytes;
     thresholds.send_early_bytes_min = thresholds.held_input_bytes_max = bytes;
     thresholds.bundle_bytes_max = std::min(thresholds.bundle_bytes_max, bytes);
+    thresholds.work_per_wake = {};  // computing takes no simulated time
   }
   if (const auto bytes = static_cast<size_t>(server.unread_bytes()); bytes > 0) {
     thresholds.client_queue_bytes_max = thresholds.unread_bytes_max = bytes;
@@ -96,7 +97,7 @@ ServerOptions server_options_of(const HostEnv& env, uint32_t host, bool is_found
   if (env.workload.has_counters()) {
     options.redis_listen = any_address(kRedisPort);
     options.redis_advertise = to_socket_address({host, kRedisPort}, server.ipv6()).text();
-    options.redis_forward = !server.redirect();
+    options.redis_redirect = server.redirect();
     if (server.passwords()) options.redis_users = kUsersFile;
   }
   if (params.groups() > 1) {
