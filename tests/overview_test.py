@@ -96,7 +96,7 @@ class Overview(unittest.TestCase):
         brief, detailed, whole = (len(re.findall(r"(?m)^ *\d+ ms  ", text)) for text in texts)
         self.assertLess(brief, detailed)
         self.assertLess(detailed, whole)
-        self.assertNotRegex(texts[2], r"\(\+\d+ more|other event")
+        self.assertNotRegex(texts[2], r"\(\+\d+ more|minor event|other fault")
 
     def test_a_frozen_node_is_named_also_beside_a_trace(self):
         for command in "run", "explain", "run --grep nothing":
@@ -109,7 +109,7 @@ class Overview(unittest.TestCase):
             'operation { at_us: 2000000 request: "add hits 10" } '
             'fault { kind: PAUSE trigger { at_ms: 700 } target { node: 1 } duration_ms: 1 } '
             'fault { kind: KILL trigger { when { committed: 99 } } target { node: 1 } }')
-        self.assertIn("warning: operation 2 may never be sent", text)
+        self.assertIn("operation 2 was never sent", text)
         self.assertIn("has not happened: kill n1, as soon as entry 99 is committed", text)
 
     def test_a_fault_follows_the_event_that_triggers_it_and_precedes_its_effects(self):

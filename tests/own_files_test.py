@@ -87,6 +87,16 @@ class OwnFiles(unittest.TestCase):
                 with self.subTest(command=command, text=text):
                     self.expect_refusal("mine.txt", *command, "mine.txt", text=text)
 
+    def test_no_flag_for_output_replaces_a_history(self):
+        self.sim("run", "1", "--history", "a.jsonl", code=0)
+        history = (self.folder / "a.jsonl").read_text()
+        self.expect_refusal("b.jsonl", "check", "--html", "b.jsonl", "a.jsonl", text=history)
+        self.expect_refusal("b.jsonl", "run", "1", "--emit-plan", "b.jsonl", text=history)
+        self.expect_refusal("mine.txt", "run", "1", "--history", "mine.txt")
+        for _ in range(2):
+            self.sim("check", "--html", "a.html", "a.jsonl", code=0)
+            self.sim("run", "1", "--history", "a.jsonl", "--emit-plan", "plan.txtpb", code=0)
+
     def test_commands_can_be_repeated(self):
         self.write("empty", "")
         for _ in range(2):

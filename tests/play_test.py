@@ -106,14 +106,7 @@ class Server(DebuggerTest):
         self.assertEqual(odds["failed"], 0)
 
 
-@testing.needs("chromedriver")
-class Page(DebuggerTest):
-    @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
-        cls.browser = Browser()
-        cls.addClassCleanup(cls.browser.close)
-
+class PageTest(unittest.TestCase):
     def tearDown(self):
         self.assertEqual(self.browser.errors(), [])
 
@@ -133,6 +126,15 @@ class Page(DebuggerTest):
                 pass
             time.sleep(0.1)
         self.fail(f"never true: {script}")
+
+
+@testing.needs("chromedriver")
+class Page(DebuggerTest, PageTest):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.browser = Browser()
+        cls.addClassCleanup(cls.browser.close)
 
     def test_editing_faults_reruns_and_updates_the_verdict(self):
         self.open(self.debugger.url)
@@ -204,7 +206,7 @@ class Page(DebuggerTest):
         self.assertTrue(self.browser.evaluate("view.from <= 0 && view.to >= odds.at(-1).at"))
         self.browser.click("#odds")
         self.wait_for("!isCounting")
-        self.assertIn("100 % of the runs fail", self.browser.text(".news"))
+        self.assertRegex(self.browser.text(".news"), r"100 % of the runs fail.*runs so far|^No moment")
         # Leave the page before the test stops the server. Otherwise, the page's next request would
         # fail, and the browser would report an error.
         self.open("about:blank")

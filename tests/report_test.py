@@ -140,11 +140,9 @@ class Command(unittest.TestCase):
         self.assertTrue(page.startswith("<!doctype html>"))
         self.assertNotRegex(page, r'(src|href)="', "the page loads nothing")
 
-    def test_a_single_repeated_line_is_not_folded(self):
+    def test_a_line_stands_for_its_repeats(self):
         told = tallysim("explain", *RUN[1:]).stdout
-        counts = re.findall(r"(\d+) more like those above", told)
-        self.assertTrue(counts)
-        self.assertNotIn("1", counts)
+        self.assertRegex(" ".join(told.split()), r"\(\+\d+ like it until \d+ ms\)")
 
     def test_explain_traces_a_stale_read_to_its_causes(self):
         told = tallysim("explain", "scenarios/lease-with-wrong-clocks.txtpb").stdout

@@ -725,7 +725,9 @@ int run(int argc, char** argv) {
   std::string backup_path;
   CLI::App* backup = app.add_subcommand(
       "backup", "Save all groups in a file, from which 'tallyd --restore' founds a new cluster");
-  backup->add_option("file", backup_path, "The file. It is replaced when the backup is complete")
+  backup
+      ->add_option("file", backup_path,
+                   "The file. An older backup is replaced when the new one is complete")
       ->required()
       ->type_name("FILE");
   std::vector<std::string> backup_only;

@@ -16,7 +16,15 @@ namespace {
 // The positions of the events of each kind, oldest first.
 using EventKinds = std::map<std::pair<MainEvent::Source, int>, std::vector<size_t>>;
 
-// Returns the positions of all events that may get a line, the most telling first.
+EventKinds kinds_of(const std::vector<MainEvent>& events) {
+  CHECK(std::ranges::is_sorted(events, {}, &MainEvent::moment));
+  EventKinds kinds;
+  for (size_t position = 0; position < events.size(); ++position)
+    kinds[events[position].kind].push_back(position);
+  return kinds;
+}
+
+// Returns the positions of the events that may get a line, the most telling first.
 std::vector<size_t> by_merit(const std::vector<MainEvent>& events, const EventKinds& kinds,
                              const EventListStyle& style) {
   std::vector<std::pair<int64_t, size_t>> ranked;
@@ -28,7 +36,11 @@ std::vector<size_t> by_merit(const std::vector<MainEvent>& events, const EventKi
       std::rotate(order.begin() + 1, order.end() - 1, order.end());  // the last says how it ended
     }
     for (int64_t repeat_count = 0; const size_t position : order) {
-      const int64_t rank = events[position].rank + repeat_count++ * events[position].repeat_cost;
+      int64_t rank = events[position].rank + repeat_count++ * events[position].repeat_cost;
+      if (!events[position].brief.empty()) {
+        // Its fold needs a line to stand in, and is the last resort.
+        rank = repeat_count == 1 ? rank::kEssential : std::min<int64_t>(rank, rank::kConsequence);
+      }
       if (rank <= style.rank_max) ranked.emplace_back(rank, position);
     }
   }
@@ -37,6 +49,7 @@ std::vector<size_t> by_merit(const std::vector<MainEvent>& events, const EventKi
   });
   std::vector<size_t> positions;
   for (const auto& [rank, position] : ranked) positions.push_back(position);
+  positions.resize(std::min(positions.size(), style.line_count_max));
   return positions;
 }
 
@@ -50,10 +63,13 @@ class EventList {
     std::map<size_t, std::vector<size_t>> lines;  // for each chosen event: those that it stands for
     for (const size_t position : chosen) lines[position];
     size_t untold_count = 0;
+    size_t fault_count = 0;  // among them
     for (const auto& [kind, positions] : kinds_) {
       auto host = std::ranges::find_if(positions, [&](size_t one) { return lines.contains(one); });
       if (host == positions.end()) {
-        if (events_[positions[0]].rank <= style_.rank_max) untold_count += positions.size();
+        if (events_[positions[0]].rank > style_.rank_max) continue;
+        untold_count += positions.size();
+        if (kind.first == MainEvent::Source::kFault) fault_count += positions.size();
         continue;
       }
       for (auto one = positions.begin(); one != positions.end(); ++one) {
@@ -67,7 +83,10 @@ class EventList {
     std::string all;
     for (const auto& [position, folded] : lines) all += line(position, folded);
     if (untold_count == 0) return all;
-    return all + fmt::format("{:>10}  and {}\n", "...", counted(untold_count, "other event"));
+    std::string rest = fault_count > 0 ? counted(fault_count, "other fault") : "";
+    if (untold_count > fault_count)
+      add_to_list(rest, " and ", counted(untold_count - fault_count, "minor event"));
+    return all + fmt::format("{:>10}  and {}\n", "...", rest);
   }
 
  private:
@@ -81,7 +100,13 @@ class EventList {
     const std::string time = fmt::format("{:>7} ms  ", ms_of(position));
     const std::string who = printable(name_of(event.who, names_)) + ":";
     std::string unbroken;  // replaces the end of the text once that is wrapped
-    if (!folded.empty()) {
+    if (!folded.empty() && !event.brief.empty()) {
+      std::string earlier, later;
+      for (const size_t one : folded)
+        add_to_list(one < position ? earlier : later, ", ", events_[one].brief);
+      if (!earlier.empty()) words += "; before it, " + earlier;
+      if (!later.empty()) words += "; then " + later;
+    } else if (!folded.empty()) {
       const bool is_earlier = folded.front() < position;
       const std::string more = fmt::format(" (+{} more", with_commas(uint64_t{folded.size()}));
       const std::string span = fmt::format(" {} {} ms)", is_earlier ? "since" : "until",
@@ -105,19 +130,25 @@ class EventList {
 
 }  // namespace
 
+std::vector<MainEvent> most_telling(const std::vector<MainEvent>& events,
+                                    const EventListStyle& style) {
+  std::vector<size_t> chosen = by_merit(events, kinds_of(events), style);
+  std::ranges::sort(chosen);
+  std::vector<MainEvent> told;
+  for (const size_t position : chosen) told.push_back(events[position]);
+  return told;
+}
+
 std::string event_list_text(const std::vector<MainEvent>& events, const Chronicle& chronicle,
                             const EventListStyle& style) {
-  CHECK(std::ranges::is_sorted(events, {}, &MainEvent::moment));
-  EventKinds kinds;
-  for (size_t position = 0; position < events.size(); ++position)
-    kinds[events[position].kind].push_back(position);
+  const EventKinds kinds = kinds_of(events);
   std::vector<size_t> chosen = by_merit(events, kinds, style);
-  chosen.resize(std::min(chosen.size(), style.line_count_max));
   const EventList list(events, kinds, chronicle, style);
-  // An event may need two lines.
+  // An event may need two lines. Very many leaders take more room than there is.
   for (;; chosen.pop_back()) {
     std::string text = list.text(chosen);
-    if (chosen.empty() || line_count(text) <= style.line_count_max) return text;
+    if (chosen.size() <= style.line_count_max / 3 || line_count(text) <= style.line_count_max)
+      return text;
   }
 }
 

@@ -1,7 +1,8 @@
 // Fits the main events of a run into a given number of lines.
 //
 // Each kind of event gets its first line before any kind gets many. The events that get no line are
-// counted in a line of their kind, as in "(+7 more until 9200 ms)", or else at the end.
+// counted in a line of their kind, as in "(+7 more until 9200 ms)", or else at the end. A new
+// leader is always named.
 #pragma once
 
 #include <cstddef>
@@ -19,6 +20,10 @@ struct EventListStyle {
   bool leads_to_violation = false;
   bool has_colours = false;
 };
+
+// Returns the events that would get a line if each needed only one, oldest first.
+std::vector<MainEvent> most_telling(const std::vector<MainEvent>& events,
+                                    const EventListStyle& style);
 
 // Returns whole lines. `events` must be sorted by time. `chronicle` has the names of the nodes.
 std::string event_list_text(const std::vector<MainEvent>& events, const Chronicle& chronicle,

@@ -7,12 +7,16 @@
 #include <cstdint>
 #include <iterator>
 #include <map>
+#include <set>
 #include <string_view>
 #include <vector>
 
 #include "core/counter/operations.h"
 #include "sim/explain/layout.h"
+#include "sim/explain/marks.h"
+#include "sim/explain/node_states.h"
 #include "sim/explain/plain_words.h"
+#include "sim/explain/shorten.h"
 #include "sim/explain/sides.h"
 #include "sim/explain/story_text.h"
 #include "sim/plan/oracle_list.h"
@@ -244,29 +248,37 @@ std::string port_requests_text(const RunResult& result, const Story& story, bool
     shown.insert(shown.begin(), *line)->words = without_padding(line->words);
   }
   if (shown.empty()) return {};
+  mark_answers(result, shown);
   return fmt::format("\nRequests, their commands in the log, and answers{}:\n{}",
                      lines.size() > kLineCountMax ? " (only the last)" : "",
-                     story_lines_text(result, story, shown, wraps));
+                     story_lines_text(story, shown, wraps));
 }
 
 bool is_election(const TraceLine& line) { return line.has_note(NoteKind::became_leader); }
 
-bool is_step_down(const TraceLine& line) {
-  return line.has_note(NoteKind::stepped_down_higher_term) ||
-         line.has_note(NoteKind::stepped_down_no_quorum) ||
-         line.has_note(NoteKind::stepped_down_no_commit) ||
-         line.has_note(NoteKind::stepped_down_slow_disk) ||
-         line.has_note(NoteKind::stepped_down_full_disk);
-}
-
-// Returns true if this trace line is a key event of the run, such as a crash or an election, and is
-// worth showing even if it is old.
-bool is_key_event(const std::vector<RequestMatcher>& matchers, const TraceLine& line) {
-  // A line is important if it reports a fault, a new phase of the run, a change of leader, or a
-  // request involved in the failure.
-  return line.who.kind == Who::kFault || line.who.kind == Who::kPhase || is_election(line) ||
-         is_step_down(line) || line.has_note(NoteKind::disk_error) ||
-         mentions_request(matchers, line);
+// Returns true for a line that is worth showing even if it is old.
+bool is_key_event(const TraceLine& line) {
+  using enum NoteKind;
+  constexpr NoteKind kKeyNotes[] = {became_leader,
+                                    stepped_down_higher_term,
+                                    stepped_down_no_quorum,
+                                    stepped_down_no_commit,
+                                    stepped_down_slow_disk,
+                                    stepped_down_full_disk,
+                                    stepped_down_removed,
+                                    transfer_sent,
+                                    members_change_begun,
+                                    members_changed,
+                                    log_truncated,
+                                    snapshot_installed,
+                                    repair_begun,
+                                    repair_complete,
+                                    disk_error,
+                                    disk_full};
+  const auto is_key = [&](NoteKind note) { return std::ranges::count(kKeyNotes, note) > 0; };
+  const bool is_restart = line.has_note(recovered) && line.at > VirtualTime();
+  return line.is_fault() || line.who.kind == Who::kPhase || is_restart ||
+         line.has_effect(Effect::kRareBranch) || std::ranges::any_of(line.notes, is_key);
 }
 
 // A fault may matter only through what it has kept from happening, so that no event follows from
@@ -284,8 +296,7 @@ void add_silent_faults(const Story& story, std::vector<TraceLine>& causes) {
 }
 
 // Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
-// Two kinds of earlier lines are also kept: the last election before the fault, and the requests
-// that are involved in the violation.
+// Of the earlier lines, it keeps the last election, and what the violation names.
 std::vector<TraceLine> from_first_fault(const std::vector<RequestMatcher>& matchers,
                                         const std::vector<TraceLine>& lines) {
   const auto fault = std::ranges::find_if(lines, &TraceLine::is_fault);
@@ -307,122 +318,45 @@ std::vector<TraceLine> from_first_fault(const std::vector<RequestMatcher>& match
   return kept;
 }
 
-// Replaces every number in the text with #. For example, "votes for n2 in term 7" becomes "votes
-// for n# in term #". This makes it easy to recognise lines that differ only in their numbers.
-std::string mask_numbers(std::string_view text) {
-  std::string shape;
-  for (const char c : text) {
-    const bool digit = c >= '0' && c <= '9';
-    if (!digit) shape += c;
-    if (digit && (shape.empty() || shape.back() != '#')) shape += '#';
+// Returns the events from which a short chain of messages and disk calls leads to one of `roots`.
+std::set<uint64_t> direct_causes(const Story& story, const std::vector<uint64_t>& roots) {
+  constexpr int kLinkCountMax = 6;
+  std::set<uint64_t> events;
+  for (uint64_t event : roots) {
+    for (int i = 0; i <= kLinkCountMax && event > 0; ++i, event = story.origin_of(event))
+      events.insert(event);
   }
-  return shape;
+  return events;
 }
 
-// Counts how often a host or client has done the same thing, so that `tallysim explain` can leave
-// out repetitions. The key is a pair: who did it, and the text that describes the action.
-using ActionCounts = std::map<std::pair<Who, std::string>, int>;
-// If a node does the same thing again and again, `explain` prints only this many lines about it.
-constexpr int kRepeatsShownMax = 2;
-
-// Returns true if this trace line can be hidden, because earlier lines have already shown the same
-// actions several times. `action_counts` counts how often each action has appeared, and is updated
-// here.
-bool is_repeat(const TraceLine& line, ActionCounts& action_counts) {
-  bool repeat = line.who.kind != Who::kFault;
-  // If a message has no effect, what matters is the message, which may be a refusal.
-  for (const Effect& action : line.effects.empty() ? Effects{{line.text()}} : line.effects) {
-    // Ignore numbers, so that "votes for n2" and "votes for n3" count as the same action.
-    repeat &= ++action_counts[{line.who, mask_numbers(action.text)}] > kRepeatsShownMax;
+std::vector<WeighedLine> weighed(std::vector<TraceLine> lines, const Story& story,
+                                 const std::vector<RequestMatcher>& matchers,
+                                 const std::set<uint64_t>& direct) {
+  const auto essence = [](const Story::NodeState& state) {
+    return std::tuple(state.role, state.term, state.voted_for, state.last_index, state.last_term,
+                      state.commit_index);
+  };
+  std::set<std::pair<uint64_t, Who>> changes;
+  std::map<uint32_t, Story::NodeState> latest;
+  for (const Story::NodeState& state : story.node_states()) {
+    if (essence(std::exchange(latest[state.host], state)) != essence(state))
+      changes.emplace(state.event, Who::node(state.host + 1));
   }
-  return repeat;
-}
-
-// Returns true if a trace line should be hidden because it has already been shown twice. The count
-// starts again after each fault or change of leadership. With `masks_numbers`, lines that do not
-// concern the failure are equal if only their numbers differ.
-bool is_repeated_line(const std::vector<RequestMatcher>& matchers, const TraceLine& line,
-                      bool masks_numbers, ActionCounts& action_counts) {
-  if (is_key_event({}, line)) action_counts.clear();
-  const bool is_about_failure = mentions_request(matchers, line);
-  // Count the lines about a request that caused the failure separately from all other lines.
-  // Otherwise, such a line could be hidden as a repeat of earlier, harmless lines with the same
-  // text.
-  const std::string text = is_about_failure ? "involved " + line.text()
-                           : masks_numbers  ? mask_numbers(line.text())
-                                            : line.text();
-  return ++action_counts[{line.who, text}] > kRepeatsShownMax;
-}
-
-// Replaces each series of repeated lines with one line such as "... 5 more like those above".
-// `is_repeated` decides which lines are repetitions. A single repeated line is kept, because
-// replacing it would save nothing.
-template <class IsRepeated>
-std::vector<TraceLine> collapse_repeats(const std::vector<TraceLine>& lines,
-                                        IsRepeated is_repeated) {
-  std::vector<TraceLine> kept;
-  size_t repeats = 0;
-  for (size_t i = 0; i < lines.size(); ++i) {
-    // Always show the last line, even if it repeats earlier ones, because it says how far the run
-    // got.
-    const bool last = i + 1 == lines.size();
-    if (is_repeated(lines[i]) && !last) {
-      ++repeats;
-      continue;
-    }
-    if (repeats > 0) kept.push_back(lines[i - 1]);
-    if (repeats > 1) {
-      kept.back().who = {};
-      kept.back().kind = TraceLine::kRepeats;
-      kept.back().effects.clear();
-      kept.back().count = repeats;
-    }
-    repeats = 0;
-    kept.push_back(lines[i]);
+  std::vector<WeighedLine> all;
+  for (TraceLine& line : lines) {
+    const bool is_named = line.mark != TraceLine::Mark::kNone || mentions_request(matchers, line);
+    // Such lines tell what a fault has damaged, and why a node stops.
+    const bool is_of_fault = line.who.kind == Who::kNode && line.kind == TraceLine::kPlain &&
+                             changes.contains({line.event, line.who});
+    const bool is_key = is_key_event(line) || is_of_fault;
+    const WeighedLine::Weight weight = is_named                      ? WeighedLine::kNamed
+                                       : is_key                      ? WeighedLine::kKey
+                                       : direct.contains(line.event) ? WeighedLine::kDirect
+                                                                     : WeighedLine::kOrdinary;
+    const bool changes_state = changes.contains({line.event, line.who});
+    all.push_back({std::move(line), weight, changes_state});
   }
-  return kept;
-}
-
-// Decides which of the first `end` trace lines to keep when an explanation must be shortened.
-// Element i of the result is true if line i is kept.
-std::vector<bool> key_events_to_keep(const std::vector<RequestMatcher>& matchers,
-                                     const std::vector<TraceLine>& lines, size_t end) {
-  constexpr size_t kKeyEventsMax = 20;
-  constexpr size_t kRareBranchesMax = 3;
-  std::vector<bool> told(end);
-  size_t count = 0;
-  size_t rare_count = 0;
-  for (size_t i = end; i-- > 0;) {
-    // A rare branch of a foreign system is a likely cause, but may be taken very often.
-    if (lines[i].has_effect(Effect::kRareBranch)) {
-      told[i] = ++rare_count <= kRareBranchesMax;
-    }
-    if (!is_key_event(matchers, lines[i])) continue;
-    // Always show the requests involved in the failure. Show other events, such as faults and
-    // elections, only if they are among the 20 most recent.
-    told[i] = mentions_request(matchers, lines[i]) || ++count <= kKeyEventsMax;
-  }
-  return told;
-}
-
-// The end of a trace matters most, so we keep its last `line_count_max` lines. We also keep
-// important older lines, such as faults and elections. A note tells the user how many lines were
-// dropped.
-// REQUIRES: there are more than `line_count_max` lines.
-std::vector<TraceLine> last_lines(const std::vector<RequestMatcher>& matchers,
-                                  const std::vector<TraceLine>& lines, size_t line_count_max) {
-  const size_t begin = lines.size() - line_count_max;
-  const std::vector<bool> told = key_events_to_keep(matchers, lines, begin);
-  std::vector<TraceLine> kept;
-  for (size_t i = 0; i < begin; ++i) {
-    if (told[i]) kept.push_back(lines[i]);
-  }
-  if (kept.size() < begin) {
-    kept.push_back(
-        {.at = lines[begin].at, .kind = TraceLine::kOmission, .count = begin - kept.size()});
-  }
-  kept.insert(kept.end(), lines.begin() + static_cast<ptrdiff_t>(begin), lines.end());
-  return kept;
+  return all;
 }
 
 std::string heading_for(size_t causal_count, size_t relevant_count, size_t shown_count) {
@@ -501,10 +435,14 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
   Outline outline;
   if (!result.violation && !subject.outlines_passing_runs) {
     outline.lines = story.lines();
-    std::erase_if(outline.lines, [](const TraceLine& line) { return !is_key_event({}, line); });
+    std::erase_if(outline.lines, [](const TraceLine& line) { return !is_key_event(line); });
     return outline;
   }
-  if (subject.outline != nullptr) return subject.outline(result, story, line_count_max);
+  if (subject.outline != nullptr) {
+    outline = subject.outline(result, story, line_count_max);
+    if (result.violation) mark_answers(result, outline.lines);
+    return outline;
+  }
   const bool is_stall = checks_final_state(result.violation->oracle);
   std::vector<TraceLine> sides;
   if (!is_stall) sides = sides_of(*result.violation, story);
@@ -512,7 +450,9 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
   for (const TraceLine& side : sides) roots.push_back(side.event);
   std::vector<TraceLine> causal_lines = story.lines_leading_to(roots);
   // Messages without an effect explain only why nothing happens.
-  if (!is_stall) std::erase_if(causal_lines, [](const TraceLine& line) { return line.is_idle(); });
+  std::erase_if(causal_lines, [&](const TraceLine& line) {
+    return !is_stall && line.is_idle() && line.event != result.violation->event;
+  });
   add_silent_faults(story, causal_lines);
   std::vector<RequestMatcher> matchers = request_matchers(result, story);
   std::erase_if(causal_lines, [&](const TraceLine& line) {
@@ -522,27 +462,21 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
     matchers.push_back({"", 0, 0, side.event});
     // The trace need not have a line for this moment.
     const auto later = std::ranges::upper_bound(causal_lines, side.event, {}, &TraceLine::event);
-    if (later == causal_lines.begin() || later[-1].event != side.event)
+    const auto own = std::find_if(causal_lines.begin(), later, [&](const TraceLine& line) {
+      return line.event == side.event && line.who == side.who && !is_commit(line);
+    });
+    if (own == later) {
       causal_lines.insert(later, side);
+    } else {
+      own->mark = std::max(own->mark, side.mark);
+    }
   }
+  if (!mark_answers(result, causal_lines)) mark_failed_step(result, causal_lines);
   outline.lines = from_first_fault(matchers, causal_lines);
   const size_t relevant_count = outline.lines.size();
-  outline.heading = heading_for(causal_lines.size(), relevant_count, relevant_count);
-  if (line_count_max == 0) return outline;
-  const auto collapsed = [&](bool masks_numbers) {
-    // The last steps show how the violation came about, however often they were seen before.
-    constexpr ptrdiff_t kLastLineCount = 10;
-    ActionCounts action_counts;
-    return collapse_repeats(outline.lines, [&](const TraceLine& line) {
-      if (is_stall) return is_repeat(line, action_counts);
-      const bool is_last = &outline.lines.back() - &line < kLastLineCount;
-      return is_repeated_line(matchers, line, masks_numbers && !is_last, action_counts);
-    });
-  };
-  std::vector<TraceLine> folded = collapsed(false);
-  outline.lines = folded.size() > line_count_max ? collapsed(true) : std::move(folded);
-  if (outline.lines.size() > line_count_max) {
-    outline.lines = last_lines(matchers, outline.lines, line_count_max);
+  if (line_count_max > 0) {
+    const std::set<uint64_t> direct = is_stall ? std::set<uint64_t>() : direct_causes(story, roots);
+    outline.lines = shortened(weighed(outline.lines, story, matchers, direct), line_count_max);
   }
   outline.heading = heading_for(causal_lines.size(), relevant_count, outline.lines.size());
   return outline;
@@ -554,8 +488,12 @@ std::string explain_text(const RunSpec& spec, const RunResult& result, const Sto
   const Outline outline = outline_of(spec.subject, result, story, line_count_max);
   std::string text =
       wrapped_lines(outline.heading) + node_names_text(story) + noise_lines_text(spec);
-  text += story_lines_text(result, story, outline.lines, wraps);
+  text += story_lines_text(story, outline.lines, wraps);
   text += port_requests_text(result, story, wraps);
+  // The witness judges a state machine, and not Raft.
+  if (spec.subject.outline == nullptr && !spec.subject.infers_notes &&
+      !result.violates(Oracle::kWitness))
+    text += node_states_text(story, VirtualTime(Duration(violation_ns(result, story))));
   if (result.work.longest_delay_us > 0)
     text += "Threads were delayed. A delay is the cause only if `shrink` confirms it as a RACE.\n";
   if (result.scene && !result.scene->stacks.empty()) {
@@ -574,7 +512,7 @@ std::string short_story_text(const RunSpec& spec, const RunResult& result, const
   const std::string frames =
       is_open ? stacks_text(result.scene->stacks) : crash_frames_text(result);
   return node_names_text(story) + noise_lines_text(spec) +
-         story_lines_text(result, story, outline.lines, /*wraps=*/true) + frames;
+         story_lines_text(story, outline.lines, /*wraps=*/true) + frames;
 }
 
 }  // namespace tally::sim

@@ -32,8 +32,8 @@ VirtualTime violation_time(const RunResult& result);
 // Selects the trace lines that tell people what happened in a run.
 //
 // If the run ended with a violation, this function returns the lines that led to it. If there are
-// more than `line_count_max` such lines, it returns only the last of them and the most important
-// earlier ones. If `line_count_max` is 0, it returns all of them.
+// more than `line_count_max` such lines, it returns the most important ones (see shortened()).
+// If `line_count_max` is 0, it returns all of them.
 //
 // If there was no violation, this function returns all lines about faults, about changes of
 // leadership, and about the check of the nodes at the end of the run, whatever `line_count_max` is.

@@ -29,6 +29,7 @@ constexpr Symbol kSymbols[] = {{'-', "follower", Colour::kNone},
                                {'~', "cut off", Colour::kYellow},
                                {'*', "cut off leader", Colour::kYellow},
                                {'r', "under repair", Colour::kMagenta},
+                               {'s', "starting", Colour::kCyan},
                                {'p', "paused", Colour::kBlue},
                                {'x', "down", Colour::kRed},
                                {'#', "frozen", Colour::kBlue}};

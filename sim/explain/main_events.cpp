@@ -38,6 +38,8 @@ int rank_of(NoteKind kind) {
     case stepped_down_slow_disk:
     case stepped_down_full_disk:
     case transfer_sent:
+    case transfer_refused:
+    case members_change_refused:
     case transfer_given_up:
     case snapshot_installed:
     case follower_lost_entries:
@@ -54,8 +56,6 @@ int rank_of(NoteKind kind) {
     case vote_refused_damaged:
     case stepped_down_higher_term:
     case leader_gone:
-    case members_change_refused:
-    case transfer_refused:
     case transfer_ignored:
     case append_refused_stale_term:
     case snapshot_needed:
@@ -152,6 +152,7 @@ class Teller {
       event.text += voters_text(voters[{note.a, host + 1}]);
       event.repeat_cost = kAlwaysNews;
       event.colour = Colour::kGreen;
+      event.brief = fmt::format("n{} at {} ms", host + 1, moment.at.time_since_epoch() / ms(1));
     }
   }
 
@@ -181,6 +182,7 @@ class Teller {
     for (const Chronicle::Line& line : chronicle_.lines) {
       int line_rank = line.who.kind == Who::kPhase ? rank::kEssential : rank::kPlot;
       if (line.kind == Chronicle::Line::kLongWait) line_rank = rank::kConsequence + 4;
+      if (line.kind == Chronicle::Line::kRefusal) line_rank = rank::kPlot + 3;
       // The line of its fault already says that a disk is damaged.
       if (line.kind == Chronicle::Line::kDamage) line_rank = rank::kReaction + 5;
       add(line.moment, line.who, line.words, {Source::kLine, line_rank}, line_rank,

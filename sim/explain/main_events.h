@@ -44,6 +44,8 @@ struct MainEvent {
   int rank = rank::kDetail;  // of the first event of its kind
   int repeat_cost = 0;       // is added to the rank for each further one
   Colour colour = Colour::kNone;
+  // If not empty, a fold lists the event with these words, and does not merely count it.
+  std::string brief = {};
 };
 
 // Returns the events up to `end`, oldest first. `featured` are the notes that the run's scenario

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <optional>
 #include <string_view>
 #include <utility>
 
@@ -37,13 +36,6 @@ std::string values_text(const RunResult& result) {
   return count > kShownMax ? fmt::format("{} and {} more", text, count - kShownMax) : text;
 }
 
-std::optional<Duration> time_without_service(const RunResult& result, const Chronicle& chronicle) {
-  if (result.longest_without_service > Duration(0)) return result.longest_without_service;
-  const std::vector<Story::Request> requests = requests_of(result, chronicle);
-  if (requests.empty()) return std::nullopt;
-  return longest_time_without_service(requests, VirtualTime(result.sim_time));
-}
-
 }  // namespace
 
 std::string span_text(Duration span) {
@@ -57,6 +49,11 @@ std::vector<Story::Request> requests_of(const RunResult& result, const Chronicle
   return result.history.empty() ? chronicle.requests : requests_in(result.history);
 }
 
+std::vector<Outage> outages_of(const RunResult& result, const Chronicle& chronicle) {
+  if (!chronicle.outages.empty()) return chronicle.outages;
+  return longest_outages(requests_of(result, chronicle), VirtualTime(result.sim_time));
+}
+
 std::string service_text(const RunSpec& spec, const RunResult& result, const Chronicle& chronicle) {
   if (result.ops.total() == 0) return {};
   std::string text = outcomes_text(result.ops);
@@ -64,8 +61,8 @@ std::string service_text(const RunSpec& spec, const RunResult& result, const Chr
   if (result.is_ok() && spec.subject.source.empty() && !result.history.empty())
     text += result.ops.ok == result.ops.total() ? ", linearizable" : "; linearizable";
   std::string rest = values_text(result);
-  if (const auto longest = time_without_service(result, chronicle))
-    add_to_list(rest, "; ", "longest time without service " + span_text(*longest));
+  if (const std::vector<Outage> outages = outages_of(result, chronicle); !outages.empty())
+    add_to_list(rest, "; ", "longest time without service " + span_text(outages.front().length));
   constexpr std::string_view kLabel = "clients: ";
   if (!rest.empty() && kLabel.size() + text.size() + 2 + rest.size() > kColumnCountMax)
     return wrapped(kLabel, text) + wrapped(std::string(kLabel.size(), ' '), rest);

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -13,6 +12,9 @@ namespace tally::sim {
 
 // Returns the requests in one form, whether the history or the chronicle has them.
 std::vector<Story::Request> requests_of(const RunResult& result, const Chronicle& chronicle);
+
+// See longest_outages().
+std::vector<Outage> outages_of(const RunResult& result, const Chronicle& chronicle);
 
 // Returns a text such as "250 ms" or "1.6 s".
 std::string span_text(Duration span);

@@ -44,6 +44,10 @@ class Sides {
     topics.entries.insert(violation.entry);
     topics.entries.erase(LogIndex(0));
     topics.terms.erase(Term(0));
+    // These rules forbid what a node does after the newest of these entries was committed.
+    constexpr Oracle kOfCommits[] = {Oracle::kReads, Oracle::kLeaderCompleteness};
+    if (std::ranges::count(kOfCommits, violation.oracle) > 0 && !topics.entries.empty())
+      contradicted_ = *topics.entries.rbegin();
     for (const NodeId node : topics.nodes) nodes_.insert(node.value());
     for (const LogIndex entry : topics.entries) add_entry(entry);
     for (const Term term : topics.terms) add_term(term);
@@ -73,9 +77,12 @@ class Sides {
 
   void add_entry(LogIndex index) {
     const uint64_t number = index.value();
+    const size_t first_commit = lines.size();
     add_firsts(
         true, [&](const State& state) { return state.commit_index >= index; },
         [&](const State& /*state*/) { return fmt::format("has committed entry {}", number); });
+    if (index == contradicted_ && first_commit < lines.size())
+      lines[first_commit].mark = TraceLine::Mark::kContradicted;
     add_firsts(
         false, [&](const State& state) { return state.applied_index >= index; },
         [&](const State& /*state*/) { return fmt::format("has applied entry {}", number); });
@@ -102,6 +109,7 @@ class Sides {
 
   const Story& story_;
   std::set<uint64_t> nodes_;
+  LogIndex contradicted_;
 };
 
 }  // namespace

@@ -20,44 +20,6 @@ NodeNames given_names(const Story& story) {
   return names;
 }
 
-// The requests of a violation contradict each other from their last answer on. Returns the line of
-// that answer, or null if the violation is not about an answer.
-const TraceLine* wrong_answer_among(const std::vector<TraceLine>& lines, const RunResult& result) {
-  constexpr Oracle kOfAnswers[] = {Oracle::kLinearizability,
-                                   Oracle::kReads,
-                                   Oracle::kWitness,
-                                   Oracle::kLog,
-                                   Oracle::kIsolation,
-                                   Oracle::kEventualConsistency,
-                                   Oracle::kWatch};
-  const std::vector<InvolvedRequest> involved = involved_requests(result);
-  if (involved.empty() && result.violation->oracle == Oracle::kReads) {
-    // This check names no request, but fails in the event that answers the read.
-    const auto answer = std::find_if(lines.rbegin(), lines.rend(), [&](const TraceLine& line) {
-      return line.event == result.violation->event && line.kind == TraceLine::kStep;
-    });
-    return answer == lines.rend() ? nullptr : &*answer;
-  }
-  if (involved.empty() || std::ranges::count(kOfAnswers, result.violation->oracle) == 0)
-    return nullptr;
-  const InvolvedRequest& last = *std::ranges::max_element(
-      involved, {}, [](const InvolvedRequest& one) { return one.return_ns.value_or(-1); });
-  const auto lacks_answer = [&](const RequestRecord& one) {
-    return one.is_unanswered_write && one.client == last.client && one.invoke_ns == last.invoke_ns;
-  };
-  if (std::ranges::any_of(result.requests, lacks_answer)) return nullptr;
-  const TraceLine* answer = nullptr;
-  for (const TraceLine& line : lines) {
-    if (line.who != Who::client(last.client) || line.kind != TraceLine::kPlain ||
-        line.at.time_since_epoch().count() != last.return_ns) {
-      continue;
-    }
-    // In the same instant, the request itself may come before, or the next request after.
-    if (answer == nullptr || last.invoke_ns == last.return_ns) answer = &line;
-  }
-  return answer;
-}
-
 }  // namespace
 
 std::string name_of(Who who, const NodeNames& names) {
@@ -86,13 +48,11 @@ std::string node_names_text(const Story& story) {
   return text.empty() ? text : wrapped("", text + ".");
 }
 
-std::string story_lines_text(const RunResult& result, const Story& story,
-                             const std::vector<TraceLine>& lines, bool wraps) {
+std::string story_lines_text(const Story& story, const std::vector<TraceLine>& lines, bool wraps) {
   constexpr size_t kWidthMax = 20;
   const NodeNames names = given_names(story);
   size_t width = 9;
   for (const std::string& name : names) width = std::clamp(name.size(), width, kWidthMax);
-  const TraceLine* wrong = wrong_answer_among(lines, result);
   std::string all;
   for (const TraceLine& line : lines) {
     std::string text = line.text();
@@ -111,10 +71,13 @@ std::string story_lines_text(const RunResult& result, const Story& story,
       who = line.fault_label();
       text = TraceLine{.words = line.named_words, .kind = line.kind}.text();
     }
-    if (&line == wrong) text += "    <- wrong answer";
+    text += line.repeats_text();
+    if (!line.mark_text().empty()) text += fmt::format("    <- {}", line.mark_text());
     const std::string prefix =
         fmt::format("{:>10} ms  {:<{}} ", ms_text(line.at.time_since_epoch().count()), who, width);
     all += wraps ? wrapped(prefix, text) : prefix + text + "\n";
+    // A line may break just before the mark.
+    if (const size_t at = all.rfind("   \n"); at != std::string::npos) all.erase(at, 3);
   }
   return all;
 }

@@ -1,5 +1,5 @@
 // Prints the lines that were chosen for a story: within 100 columns, with the names that the user
-// has given to the nodes, and with a mark at the wrong answer.
+// has given to the nodes, and with their marks.
 #pragma once
 
 #include <cstdint>
@@ -21,9 +21,7 @@ bool is_node_name_line(const TraceLine& line);
 std::string node_names_text(const Story& story);
 
 // Unless `wraps`, each of `lines` takes one line of text, as grep needs it.
-// REQUIRES: `result` contains a violation.
-std::string story_lines_text(const RunResult& result, const Story& story,
-                             const std::vector<TraceLine>& lines, bool wraps);
+std::string story_lines_text(const Story& story, const std::vector<TraceLine>& lines, bool wraps);
 // The innermost frames of the program that has crashed, or "" if none has.
 std::string crash_frames_text(const RunResult& result);
 

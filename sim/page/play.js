@@ -121,12 +121,9 @@ document.addEventListener("draw", drawFaultsEnd);
 // Returns the fault of the plan that is drawn at this point of the canvas, or undefined.
 function faultAt(event) {
   const thing = thingAt(event.offsetX, event.offsetY);
-  return thing?.id[0] === "f" ? faultNamed(faults[thing.id.slice(1)].text) : undefined;
+  return thing?.id[0] === "f" ? plannedAs(faults[thing.id.slice(1)]) : undefined;
 }
-function faultNamed(text) {
-  const id = /^fault (\d+)/.exec(text)?.[1];
-  return plan.find((one) => String(one.fault.id) === id);
-}
+const plannedAs = (drawn) => plan.find((one) => Number(one.fault.id) === drawn.id);
 
 // What the user is drawing or moving: where the pointer was pressed, and where it is now.
 let drag = null;
@@ -209,11 +206,15 @@ function endDrag(event) {
     return tell("wrong", `${tool.name}: drag over the row of a node, such as n1.`);
   const [begin, end] = [x, endX].sort((a, b) => a - b).map((at) => timeAt(at - bounds.left));
   const usual = (view.to - view.from) / 8; // the length of a fault if the user only clicks
+  addFault(tool.kind, nodes, begin, isClick ? begin + usual : end);
+}
+
+function addFault(kind, nodes, begin, end) {
   const fault = {
     id: Math.max(0, ...plan.map((one) => Number(one.fault.id))) + 1,
-    kind: tool.kind,
+    kind,
     trigger: { at_ms: msOf(begin - testBegin) },
-    duration_ms: Math.max(msOf(isClick ? usual : end - begin), 1),
+    duration_ms: Math.max(msOf(end - begin), 1),
     target: nodes.map((node) => ({ node: node + 1 })),
   };
   plan.push({ isOn: true, fault });
@@ -230,14 +231,14 @@ document.addEventListener("keydown", (event) => event.key === "Escape" && choose
 
 // If a fault is selected, its details have a button that switches it off.
 document.addEventListener("details", ({ detail }) => {
-  const one = detail?.fault && faultNamed(detail.fault.text);
+  const one = detail?.fault && plannedAs(detail.fault);
   if (!one) return;
   const off = button("Switch this fault off", "Repeat the run without this fault", () => {
     one.isOn = false;
     repeat();
   });
   off.id = "off";
-  byId("details").prepend(element("p", off));
+  byId("details").querySelector("h2").before(off, " ");
 });
 
 // ---- The tab "Change it" ------------------------------------------------------------------------
@@ -307,6 +308,7 @@ function saveLinks() {
   const link = (text, ending) => {
     const made = element("a", text);
     made.href = `${RUNS}/${play.run}.${ending}`;
+    made.className = ending;
     return made;
   };
   const scenario = link("Scenario", "txtpb");

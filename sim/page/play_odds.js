@@ -16,25 +16,39 @@ let isCounting = false;
 
 const shareOf = (point) => point.failed / Math.max(point.runs, 1);
 
-// Returns the two neighbouring moments between which the share of failing runs rises most.
-function steepest() {
-  let best = [odds[0], odds[0]];
-  for (let i = 1; i < odds.length; ++i) {
-    const rise = shareOf(odds[i]) - shareOf(odds[i - 1]);
-    if (rise > shareOf(best[1]) - shareOf(best[0])) best = [odds[i - 1], odds[i]];
-  }
+// Returns Wilson's interval for the true share. It has three standard deviations, because many
+// moments are compared, and again after each batch of runs.
+function rangeOf({ runs, failed }) {
+  const z = 3;
+  const middle = failed + (z * z) / 2;
+  const half = z * Math.sqrt((failed * (runs - failed)) / Math.max(runs, 1) + (z * z) / 4);
+  return { low: (middle - half) / (runs + z * z), high: (middle + half) / (runs + z * z) };
+}
+
+// Returns the two moments between which the share of failing runs has certainly risen fastest, or
+// null if chance can explain all differences. They need not be neighbours.
+function certainRise() {
+  let best = null;
+  let bestSlope = 0;
+  odds.forEach((before, i) => {
+    for (const after of odds.slice(i + 1)) {
+      const rise = rangeOf(after).low - rangeOf(before).high;
+      const slope = rise / Math.sqrt(after.at - before.at);
+      if (slope > bestSlope) [best, bestSlope] = [[before, after], slope];
+    }
+  });
   return best;
 }
 
 // Returns the moment for which more runs are needed, or undefined if there are enough. First, each
-// moment gets a few runs. Then new moments are added where the curve is steepest, so that the cause
-// can be found more precisely.
+// moment gets a few runs. Then new moments are added where the curve has certainly risen, so
+// that the cause can be found more precisely.
 function nextPoint() {
   const rough = odds.find((point) => point.runs < 10);
   if (rough) return rough;
-  const [before, after] = steepest();
-  const isWide = after.at - before.at > run.end / 500;
-  if (odds.length < POINTS_MAX && isWide && shareOf(after) - shareOf(before) > 0.2) {
+  const [before, after] = certainRise() ?? [];
+  const areNeighbours = before && odds.indexOf(after) === odds.indexOf(before) + 1;
+  if (odds.length < POINTS_MAX && areNeighbours && after.at - before.at > run.end / 500) {
     const point = { at: Math.round((before.at + after.at) / 2), runs: 0, failed: 0 };
     odds.splice(odds.indexOf(after), 0, point);
     return point;
@@ -73,24 +87,31 @@ async function count() {
 
 function tellOdds() {
   const total = odds.reduce((sum, point) => sum + point.runs, 0);
-  const percent = (point) => `${Math.round(100 * shareOf(point))} %`;
-  const [before, after] = steepest();
-  const words =
-    shareOf(after) - shareOf(before) > 0.2
-      ? [
-          `If all delays, losses and election timeouts change from ${timeText(before.at)} on, ` +
-            `${percent(before)} of the runs fail. If they change only from ` +
-            `${timeText(after.at)} on, ${percent(after)} fail.`,
-          button("What happened there?", "Show this part of the run", () =>
-            show(before.at - (after.at - before.at) / 2, after.at + (after.at - before.at) / 2),
-          ),
-        ]
-      : [
-          `${percent(odds[0])} of the runs fail even if all delays, losses and election timeouts ` +
-            "are different from the very start. So look for the cause in the faults, the " +
-            "client requests and the parameters, which stay the same.",
-        ];
-  tell("", [...words, ` (${total} runs)`]);
+  const percent = (point) => {
+    const { low, high } = rangeOf(point);
+    return `${Math.max(Math.floor(100 * low), 0)} to ${Math.min(Math.ceil(100 * high), 100)} %`;
+  };
+  const [before, after] = certainRise() ?? [];
+  let words = ["No moment stands out yet: chance can explain all differences."];
+  if (before) {
+    const margin = (after.at - before.at) / 2;
+    words = [
+      `If all delays, losses and election timeouts change from ${timeText(before.at)} on, ` +
+        `${percent(before)} of the runs fail. If they change only from ` +
+        `${timeText(after.at)} on, ${percent(after)} fail.`,
+      button("What happened there?", "Show this part of the run", () =>
+        show(before.at - margin, after.at + margin),
+      ),
+    ];
+  } else if (rangeOf(odds[0]).low > 0.5) {
+    words = [
+      `${percent(odds[0])} of the runs fail even if all delays, losses and election timeouts ` +
+        "are different from the very start. So look for the cause in the faults, the " +
+        "client requests and the parameters, which stay the same.",
+    ];
+  }
+  const state = odds.some((point) => point.runs < RUNS_MAX) ? " so far; more may move this" : "";
+  tell("", [...words, ` (${total} runs${state})`]);
   oddsButton.textContent = isCounting ? "Stop" : "When was it too late?";
 }
 
@@ -98,8 +119,16 @@ function drawOdds() {
   const known = odds.filter((point) => point.runs);
   if (!known.length) return;
   const scroll = byId("picture").scrollTop;
-  const yOf = (point) => scroll + height - 14 - shareOf(point) * (height - AXIS - 60);
-  pen.strokeStyle = colour("bad");
+  const yAt = (share) => scroll + height - 14 - share * (height - AXIS - 60);
+  const yOf = (point) => yAt(shareOf(point));
+  // The band shows where the true share lies.
+  pen.fillStyle = pen.strokeStyle = colour("bad");
+  pen.globalAlpha = 0.15;
+  pen.beginPath();
+  for (const point of known) pen.lineTo(xOf(point.at), yAt(rangeOf(point).low));
+  for (const point of known.toReversed()) pen.lineTo(xOf(point.at), yAt(rangeOf(point).high));
+  pen.fill();
+  pen.globalAlpha = 1;
   pen.lineWidth = 2.5;
   pen.beginPath();
   for (const point of known) pen.lineTo(xOf(point.at), yOf(point));

@@ -34,14 +34,14 @@ const STORIES = [
         text:
           "At first, there is no leader, and each computer waits for a random time. The timer of " +
           "n1 runs out first, so n1 asks the others whether they would vote for it.",
-        find: [/asks for pre-votes/],
+        find: [/^n1\t.*asks for pre-votes/],
       },
       {
         text:
           "n1 has its own vote and that of another computer. Two of three are a majority, so n1 " +
           "is now the leader, and its row turns violet. Nobody votes twice in the same " +
           "election, so there can never be two winners.",
-        find: [/elected leader/],
+        find: [/^n1\t.*elected leader/],
       },
       {
         text:
@@ -78,7 +78,7 @@ const STORIES = [
           "The leader regularly sends a heartbeat to show that it is alive. The others no longer " +
           "hear it, so one of them starts an election, and becomes the leader of term 2. A term " +
           "is the time from one election to the next. The cluster keeps counting.",
-        find: [/elected leader of term 2/],
+        find: [/^n[23]\t.*elected leader of term 2/],
         ms: 1000,
       },
       {
@@ -86,7 +86,7 @@ const STORIES = [
           "Were there two leaders at the same time? Perhaps for a moment. But the old one could " +
           "not reach a majority, so it could not confirm any change. When it noticed this, it " +
           "stepped down.",
-        find: [/no longer leader of term 1/],
+        find: [/^n1\t.*no longer leader of term 1/],
         ms: 1000,
       },
       {
@@ -94,7 +94,7 @@ const STORIES = [
           "The network works again. The old leader hears of term 2, follows the new leader, and " +
           "gets all entries that it has missed. Look at the curve below its row: it catches up " +
           "at once.",
-        find: [/ends: fault/, /appended entr/],
+        find: [/ends: fault/, /^n1\t.*leader of term 2/, /^n1\t.*appended entr/],
         ms: 200,
       },
     ],
@@ -231,6 +231,7 @@ function drawTask() {
 document.addEventListener("draw", drawTask);
 
 const card = element("div", "", "tour");
+card.setAttribute("aria-live", "polite");
 
 function fillTour() {
   const place = tourPlace();
@@ -243,25 +244,31 @@ function fillTour() {
   const [story, step] = place;
   const { title, steps } = STORIES[story];
   const { text, task, find } = steps[step];
-  const isMissing = find && findEvent(find) === undefined;
+  // A story is told only if all of it has happened.
+  const isMissing = find && steps.some((one) => one.find && findEvent(one.find) === undefined);
   const words = isMissing
-    ? "This did not happen in your run. Perhaps the fault was too short, or hit another " +
-      "computer. Go back, and try again."
+    ? "Your run took another course than this story. Perhaps the fault was too short or too " +
+      "long, or hit another computer. Go back, and try again."
     : text;
   const back = button("Back", "The previous step", () => {
     // In the previous step, the user had to change the run. So that step belongs to another run
     // than this one. Start the story again from its first step.
-    if (steps[step - 1].task) openStory(story);
+    if (isMissing || steps[step - 1].task) openStory(story);
     else goToStep(story, step - 1);
   });
-  back.hidden = step === 0;
+  back.id = "tour-back";
+  back.hidden = step === 0 && !isMissing;
+  const doIt = button("Do it for me", "Add this fault without the mouse", () =>
+    addFault(TOOLS.find((one) => one.name === task.tool).kind, [0], task.begin, task.end),
+  );
+  doIt.hidden = !task;
   const isLast = step + 1 === steps.length;
   const isEnd = isLast && story + 1 === STORIES.length;
   const next = button(isLast && !isEnd ? `Next: ${STORIES[story + 1].title}` : "Next", "", () =>
     isLast ? openStory(story + 1) : goToStep(story, step + 1),
   );
   next.id = "tour-next";
-  next.hidden = Boolean(task) || isEnd;
+  next.hidden = Boolean(task || isMissing) || isEnd;
   const end = button("End the tour", "You can keep exploring this run", () => {
     keepPlace(location.pathname, null);
     showTab("outline");
@@ -271,8 +278,10 @@ function fillTour() {
     element("h2", `${story + 1}. ${title}`),
     element("p", words),
     ...(task ? [element("p", task.words, "task")] : []),
-    element("div", [back, next, end], "buttons"),
+    element("div", [back, next, doIt, end], "buttons"),
   );
+  // So the key Enter alone leads through the whole tour.
+  [next, doIt, isMissing ? back : end].find((one) => !one.hidden).focus({ preventScroll: true });
 }
 
 document.querySelector("aside").prepend(card);
@@ -280,7 +289,8 @@ document.addEventListener("rerun", ({ detail }) => {
   const place = tourPlace();
   if (!place) return;
   const [story, step] = place;
-  keepPlace(detail, [story, step + (STORIES[story].steps[step].task ? 1 : 0)]);
+  // Any other change ends the tour, whose texts are about the unchanged run.
+  if (taskOf(place)) keepPlace(detail, [story, step + 1]);
 });
 const tourButton = button("Tour", "How Raft works, in four short stories", () => openStory(0));
 tourButton.id = "tour";

@@ -96,6 +96,7 @@ function listen() {
     actions[event.key]();
   });
   addEventListener("hashchange", readUrl);
+  document.addEventListener("click", followLink);
   new ResizeObserver(resize).observe(byId("picture"));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => {
     colours = {};
@@ -137,7 +138,14 @@ function fillHead() {
   byId("title").textContent = run.title;
   const count = run.events.toLocaleString("en");
   const nodes = run.nodes === 1 ? "1 node" : `${run.nodes} nodes`;
-  byId("facts").append(`${nodes}, ${count} events in ${timeText(run.end)}.`);
+  const digest = Object.assign(element("code", run.digest), { id: "digest" });
+  byId("facts").append(`${nodes}, ${count} events in ${timeText(run.end)}, digest `, digest, ".");
+  if (outages.length) {
+    const { begin, end, length, text } = outages[0];
+    const outage = Object.assign(element("button", length), { id: "outage", title: text });
+    outage.onclick = () => show(begin - (end - begin) / 4, end + (end - begin) / 4);
+    byId("facts").append(" Longest time without service: ", outage);
+  }
   if (run.replay) byId("facts").append(" To repeat it: ", element("code", run.replay));
   if (run.first > 1 || run.last < run.events) {
     const [first, last] = [run.first, run.last].map((event) => event.toLocaleString("en"));
@@ -151,8 +159,8 @@ function fillHead() {
       ? [element("b", `This rule was broken: ${run.violation.promise}`), run.violation.message]
       : [run.reason]),
   );
-  if (run.violation?.entry) {
-    const button = element("button", `Show entry ${run.violation.entry} in the logs`);
+  if (run.violation?.entries.length) {
+    const button = element("button", `Show entry ${run.violation.entries.at(-1)} in the logs`);
     button.onclick = () => {
       select(""); // so that the logs are shown as they are at the time of the violation
       showTab("show-logs");
@@ -162,6 +170,7 @@ function fillHead() {
   byId("violation").hidden = !run.violation;
   byId("show-logs").hidden = !run.has_log;
   byId("picture").style.setProperty("--content", `${contentHeight + 2}px`);
+  byId("details").style.setProperty("--nodes", run.nodes);
   byId("outline").textContent = run.violation ? "What led to it" : "Main events";
   const used = new Set(messages.map((message) => KINDS[message.kind]));
   for (const kind of KINDS) {

@@ -89,7 +89,9 @@ function element(tag, content, style = "") {
 }
 
 function fillDetails(thing) {
-  const parts = thing ? [...wordsAbout(thing), stateTable(thing), ...notesOn(thing)] : [legend()];
+  const parts = thing
+    ? [element("div", wordsAbout(thing), "words"), stateTable(thing), ...notesOn(thing)]
+    : [legend()];
   byId("details").replaceChildren(...parts);
   byId("details").classList.toggle("legend", !thing);
   // Tell the debugger (play.js) that the page shows other details now, so that it can add its own
@@ -138,7 +140,7 @@ function wordsAbout(thing) {
   }
   if (thing.fault) {
     return [
-      element("h2", thing.fault.text),
+      element("h2", `fault ${thing.fault.id}: ${thing.fault.text}`),
       element("p", `from ${timeText(thing.fault.begin)} to ${timeText(thing.fault.end)}`),
     ];
   }
@@ -282,6 +284,7 @@ function legend() {
       key("maybe", "outcome unknown", "bar"),
       key("refused", "refused", "bar"),
       key("failed", "not applied", "bar"),
+      key("unsure", "the longest time without service"),
     ]),
     element(
       "p",
@@ -395,17 +398,24 @@ function storyItem(row) {
   const { event, at, who, parts, text } = lineOf(row);
   if (!who) return element("li", text, "gap");
   const [cause, effects] = parts;
+  const mark = marks.has(row) ? [element("b", marks.get(row), "mark")] : [];
   const link = element("a", [
-    element("div", [timeText(at), element("b", who)], "what"),
+    element("div", [timeText(at), element("b", who), ...mark], "what"),
     element("div", effects ? [element("span", `${cause} → `, "cause"), effects] : cause),
   ]);
   link.href = `#s=e${event}`;
-  const item = element("li", link, who === "fault" ? "fault" : "");
+  const item = element("li", link, marks.has(row) ? "marked" : who === "fault" ? "fault" : "");
   item.dataset.event = event;
   return item;
 }
 
 function fillCulprits() {
+  // If the verdict names no requests, the marked steps stand for them.
+  if (culprits.length < marks.size) {
+    byId("culprits").hidden = marks.size < 2;
+    byId("culprits").append(...[...marks.keys()].map((row) => storyItem(row).firstChild));
+    return;
+  }
   byId("culprits").hidden = !culprits.length;
   for (const one of culprits.slice(0, CULPRITS_MAX)) {
     const link = element("a", [

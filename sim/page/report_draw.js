@@ -51,6 +51,7 @@ function draw() {
   pen.font = "12px system-ui, 'Segoe UI', Roboto, 'DejaVu Sans', sans-serif";
   pen.textBaseline = "middle";
   drawFaultedRows();
+  drawOutage();
   chartKind.draw();
   drawMessages();
   for (let node = 0; node < run.nodes; ++node) drawRoles(node);
@@ -60,6 +61,7 @@ function draw() {
   drawFaults();
   drawMoments();
   drawCulpritLabels();
+  drawMarks();
   document.dispatchEvent(new Event("draw")); // the debugger adds its own marks here
   drawNames();
   drawAxis();
@@ -114,6 +116,32 @@ function drawFaultedRows() {
   pen.globalAlpha = 1;
 }
 
+// Shades the rows of the clients during the longest time without service.
+function drawOutage() {
+  if (!outages.length) return;
+  const x = xOf(outages[0].begin);
+  const end = Math.max(xOf(outages[0].end), x + 2);
+  const { top } = endpointRows[run.nodes];
+  pen.globalAlpha = 0.2;
+  box(x, top - OUTAGE, end - x, contentHeight - top + OUTAGE, colour("unsure"), null, 0);
+  pen.globalAlpha = 1;
+  const { length } = outages[0];
+  label([`${length} without service`, length], x, end, top - OUTAGE / 2, colour("ink"));
+}
+
+// Rings the steps that the story marks.
+function drawMarks() {
+  pen.strokeStyle = colour("bad");
+  pen.lineWidth = 2.5;
+  for (const { at, who } of [...marks.keys()].map(lineOf)) {
+    const row = endpointRows[endpointNames.get(who) ?? localClients];
+    pen.beginPath();
+    pen.arc(xOf(at), row.top + 9, 7, 0, 2 * Math.PI);
+    pen.stroke();
+  }
+  pen.lineWidth = 1;
+}
+
 function drawFaults() {
   for (const row of faultRows.keys()) {
     // Labels can be longer than their faults, so they may use the space up to the next fault.
@@ -130,7 +158,7 @@ function drawFaults() {
       pen.globalAlpha = 1;
       box(x, y, 3, 16, colour("fault"), null, 1);
       if (next - Math.max(x, left) < 30) return; // there is no room for a label
-      const words = fault.text.replace(/^fault \d+: /, "").split(" ");
+      const words = fault.text.split(" ");
       const texts = words.map(
         (_, i) => `${words.slice(0, words.length - i).join(" ")}${i ? " ..." : ""}`,
       );

@@ -61,10 +61,15 @@ function rowsOf(index, states, logs) {
     number.onclick = () => searchFor(`entry ${index}`);
     const command = element("td", text.replace(/ \((session \d+, seq|key )[^)]*\)/g, ""));
     command.title = text;
-    const isWrong = index === run.violation?.entry;
+    const isWrong = index === run.violation?.entries.at(-1);
     const style = isWrong ? "wrong" : different.length > 1 ? "differs" : "";
     return element("tr", [element("td", number), element("td", term), command, ...cells], style);
   });
+}
+
+function noRowsText(states, last) {
+  if (!states.some(Boolean)) return "All nodes are down, so their logs are only on their disks.";
+  return last ? `The entries up to ${last} are in snapshots.` : "No running node has an entry yet.";
 }
 
 // Shows the logs at the moment that the user has selected, or else at the end of the run.
@@ -78,7 +83,7 @@ function fillLog() {
   });
   const last = Math.max(0, ...states.map((state) => state?.last ?? 0));
   // If the violation is about a log entry, show this entry, too, unless it is very old.
-  const wrong = run.violation?.entry || last;
+  const wrong = run.violation?.entries.at(-1) ?? last;
   const isOld = wrong < last - 200;
   const first = Math.max(Math.min(last - logCount + 1, isOld ? last : wrong - 1), 1);
   const logs = states.map((state, node) => entriesOf(node, state, first, isUpTo));
@@ -110,7 +115,7 @@ function fillLog() {
     more,
     rows.length
       ? element("table", [element("tr", [...heads, ...names]), ...rows])
-      : element("p", "All logs are still empty."),
+      : element("p", noRowsText(states, last)),
   );
   // Show the newest entries, which are at the end, or the entry that the violation is about.
   const box = byId("logs");

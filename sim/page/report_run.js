@@ -118,9 +118,14 @@ const faults = run.faults
     begin: row[0],
     end: row[1] < 0 ? run.end : row[1],
     hosts: row[2],
-    text: textIn(row, 3),
+    id: row[3],
+    text: textIn(row, 4),
     row: 0,
   }));
+// The longest times without service, the longest first.
+const outages = run.outages.map(([begin, end, length, text]) => ({ begin, end, length, text }));
+// The lines of the story in which the violation shows, with words such as "wrong answer".
+const marks = new Map(run.marks.map(([position, mark]) => [run.outline[position], mark]));
 
 const POWERS = ["down", "running", "paused", "frozen"];
 const ROLES = [

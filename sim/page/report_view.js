@@ -189,7 +189,9 @@ function showViolation() {
 
 // Selects the step at which the violation showed, and shows the last steps before it.
 function showDecisiveStep() {
-  const step = run.outline.findLast((row) => row[0] > 0 && row[1] <= run.violation.at);
+  const step =
+    [...marks.keys()].at(-1) ??
+    run.outline.findLast((row) => row[0] > 0 && row[1] <= run.violation.at);
   if (step) select(`e${step[0]}`);
   showViolation();
 }
@@ -204,6 +206,16 @@ function urlOfView() {
   if (view.hidden.size) fields.set("hide", [...view.hidden].join(" "));
   if (shownTab !== "outline") fields.set("tab", shownTab);
   return `#${fields}`;
+}
+
+// A link within the page adds no step to the browser's history. That would drop the steps ahead,
+// which in the debugger are changes of the run.
+function followLink(event) {
+  const target = event.target.closest("a[href^='#']")?.hash;
+  if (!target || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  history.replaceState(null, "", target);
+  readUrl();
 }
 
 // Restores what the user looks at (the view) from the URL of the page. A link in the list of events
@@ -245,6 +257,7 @@ function keepUrl() {
 const AXIS = 26; // the height of the time axis
 const BAND = 20; // the height of the bar that shows the role of a node
 const ROW = 22; // the height of a client's row
+const OUTAGE = 14; // the room for the label of the outage, above the clients
 const left = 76; // where the picture begins; the names are on the left of it
 const CHART_MIN = 34;
 // Each thread that the story names has a row below all others.

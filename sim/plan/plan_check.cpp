@@ -404,7 +404,7 @@ PlanError assign_ids_and_validate(const Subject& subject, std::vector<Fault>& pl
       }
     }
     if (error.empty()) continue;
-    error.text = fmt::format("fault {} {}", position, error.text);
+    error.text = fmt::format("fault {} {}", fault.id(), error.text);
     return error;
   }
   return {};

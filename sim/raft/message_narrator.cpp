@@ -199,10 +199,11 @@ void MessageNarrator::on_sent(VirtualTime at, const Packet& packet) {
     return;
   }
   const auto* response = std::get_if<ClientResponse>(&packet.message);
-  if (response == nullptr || response->outcome != Outcome::kOk) return;
-  // Collect this response instead of printing it now, so that everything the node does in this step
+  // Collect this message instead of printing it now, so that everything the node does in this step
   // appears on one trace line.
   Narrator::Pending& node = narrator_.pending(packet.from.value() - 1);
+  if (response == nullptr || response->outcome != Outcome::kOk)
+    return add_effect(node.sent, fmt::format("sends {}: {}", to, text_of(packet)));
   const auto [request, is_query] = request_of(packet);
   std::string text = fmt::format("answers {}: {}", to, result_text(*response, workload_));
   const bool told = node.causes.find(request) != std::string::npos;

@@ -52,7 +52,7 @@ void RaftChronicler::after_event(VirtualTime at, bool knows_commits) {
   for (const auto& host : hosts_) {
     const NodeStatus status = host->has_node() ? host->status() : NodeStatus();
     chronicle_.record_standing(at, *host, network_,
-                               host->has_node() ? role_of(*host, status) : Standing::kDown,
+                               host->has_node() ? role_of(*host, status) : Standing::kStarting,
                                status.term);
     if (!knows_commits) continue;
     std::optional<Leadership>& leadership = leaderships_[host->number()];

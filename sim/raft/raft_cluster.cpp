@@ -37,6 +37,7 @@ void RaftCluster::start() {
   EventQueue& queue = run_.hosts.queue;
   for (const auto& host : raft_hosts()) all_hosts_.push_back(host.get());
   io_error_counts_.resize(all_hosts_.size());
+  told_error_counts_.resize(all_hosts_.size());
   if (Chronicle* chronicle = run_.narrator.chronicle())
     chronicler_.emplace(*chronicle, raft_hosts(), run_.hosts.network);
   sim_clients_ =
@@ -141,20 +142,12 @@ void RaftCluster::after_step(Host& stepped) {
                                .peers = {&note.peer, note.peer == kNoNode ? 0U : 1U}});
     if (is_healed_) liveness_->on_note(host, note);
   }
+  tell_disk_errors(host);
   if (chronicler_) chronicler_->after_step(now(), host);
   // The disk reports this, because a node with a bug might not.
   const uint64_t error_count = host.disk().io_error_count();
-  if (std::exchange(io_error_counts_[host.number()], error_count) != error_count) {
+  if (std::exchange(io_error_counts_[host.number()], error_count) != error_count)
     count_note(host, NoteKind::disk_error);
-    if (Chronicle* chronicle = run_.narrator.chronicle())
-      chronicle->record_note(now(), host.number(), {.kind = NoteKind::disk_error, .peer = kNoNode});
-    if (run_.narrator.is_enabled()) {
-      run_.narrator.write_line({.at = now(),
-                                .who = Who::node(host.id().value()),
-                                .words = note_text({.kind = NoteKind::disk_error, .peer = kNoNode}),
-                                .notes = {NoteKind::disk_error}});
-    }
-  }
   // A node that shows its status stops after a failed sync, which FaultRunner then counts.
   if (error_count > 0 && !has_status()) run_.faults.count_failed_sync(host);
   if (run_.story != nullptr) run_.story->mark_messages_handled(host.number());
@@ -162,7 +155,22 @@ void RaftCluster::after_step(Host& stepped) {
   messages_.step(now(), host, /*always=*/oracles().violation().has_value());
 }
 
+// Call this before anything is told that may follow from the error.
+void RaftCluster::tell_disk_errors(const Host& host) {
+  if (!chronicler_ && !run_.narrator.is_enabled()) return;
+  const uint64_t count = host.disk().io_error_count();
+  if (std::exchange(told_error_counts_[host.number()], count) == count) return;
+  const Note note{.kind = NoteKind::disk_error, .peer = kNoNode};
+  if (chronicler_) run_.narrator.chronicle()->record_note(now(), host.number(), note);
+  run_.narrator.write_line({.at = now(),
+                            .who = Who::node(host.id().value()),
+                            .words = note_text(note),
+                            .notes = {note.kind}});
+}
+
 void RaftCluster::record(Digest& /*digest*/) {
+  if (!chronicler_ && !run_.narrator.is_enabled()) return;
+  for (const Host* host : all_hosts_) tell_disk_errors(*host);
   if (chronicler_) chronicler_->after_event(now(), has_status() && reported().commit_index);
   if (run_.story == nullptr) return;
   Story& story = *run_.story;
@@ -256,7 +264,9 @@ void RaftCluster::finish(Digest& digest) {
   }
   run_.result.member_changes = oracles().member_changes();
   if (!promises_service()) return;
-  run_.result.longest_without_service = longest_time_without_service(sim_clients_->waits());
+  const std::vector<Outage> outages = longest_outages(sim_clients_->waits());
+  if (!outages.empty()) run_.result.longest_without_service = outages.front().length;
+  if (chronicler_) run_.narrator.chronicle()->outages = outages;
 }
 
 // Decides whether the run has passed. The clients must have received correct answers, and the run
@@ -279,11 +289,17 @@ void RaftCluster::judge() {
   const bool recovered = host.has_node() && !liveness_->is_excused() && has_status();
   run_.workload.judge(recovered ? host.machine() : nullptr, oracles(), result);
   if (oracles().violation() || result.verdict != RunResult::Verdict::kOk) return;
-  if (result.committed_count == 0 && has_status() && reported().commit_index) {
+  // A scenario that lists its requests may be written to show that they get no answer. Then only
+  // the recovery must have been tested.
+  const Params& params = run_.spec.params;
+  const bool is_written = params.faults().interval_ms() == 0 &&
+                          (!run_.spec.operations.empty() || params.workload().clients() == 0);
+  const bool needs_work = !is_written || liveness_->is_excused();
+  if (needs_work && result.committed_count == 0 && has_status() && reported().commit_index) {
     result.verdict = RunResult::Verdict::kVacuous;
     result.reason = "nothing was committed before healing";
   }
-  check_if_vacuous(/*needs_answers=*/true);
+  check_if_vacuous(needs_work);
 }
 
 void RaftCluster::fill_counts() {

@@ -169,6 +169,7 @@ class RaftCluster : public Cluster {
   void deliver(RaftHost& host, uint64_t slot);
   void deliver_to_client(uint32_t client, uint64_t slot);
   void read_locally(RaftHost& host);
+  void tell_disk_errors(const Host& host);
   bool extend_safety_phase();
   void begin_liveness();
   std::vector<int64_t> nodes_to_heal() const;
@@ -190,7 +191,9 @@ class RaftCluster : public Cluster {
   std::optional<RaftChronicler> chronicler_;  // if the run keeps a chronicle
   bool is_healed_ = false;                    // the liveness phase has begun
   uint64_t down_count_ = 0;
-  std::vector<uint64_t> io_error_counts_;  // by host: those that were noted
+  // By host: the errors of its disk that triggers have seen, and those that the trace has.
+  std::vector<uint64_t> io_error_counts_;
+  std::vector<uint64_t> told_error_counts_;
   // The message that is being delivered. This is a member, and not a local variable, so that its
   // memory is used again for the next message.
   Packet arrived_packet_;

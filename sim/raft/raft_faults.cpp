@@ -122,6 +122,7 @@ bool RaftCluster::may_damage(const Host& host) {
 }
 
 void RaftCluster::on_node_down(const Host& host, bool is_killed) {
+  tell_disk_errors(host);
   if (is_killed) tell_peers_node_gone(host, {});
   // Some clients notice a broken connection. The others find out when their requests time out.
   sim_clients_->on_node_down(host.id(), ++down_count_);
@@ -197,13 +198,16 @@ void RaftCluster::change_members(const Fault& fault, const std::vector<uint32_t>
     }
     std::optional<std::vector<Member>> next = next_members(*host, fault, targets);
     if (!next) continue;
-    add_cause(*host, "is asked to change the members");
+    const std::string wish = "the members to " + members_text(Members(*next));
+    add_cause(*host, "is asked to change " + wish);
     if (run_.story != nullptr) run_.story->mark_host_affected(host->number());
     std::string refusal;
     if (host->request_members(std::move(*next), refusal)) after_step(*host);
     if (!refusal.empty()) {
-      run_.narrator.write_line(
-          {now(), Who::node(host->id().value()), "refuses to change the members: " + refusal});
+      run_.narrator.forget_causes(*host);
+      run_.narrator.write_main_line(now(), Who::node(host->id().value()),
+                                    fmt::format("refuses to change {}: {}", wish, refusal),
+                                    Chronicle::Line::kRefusal);
     }
     run_.faults.handle_node_exit(*host, host->take_exit_reason());
   }

@@ -394,7 +394,8 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
     plan_error = repeat_error(scenario.fault(place));
     if (!plan_error.empty()) {
       part = {"fault", place, plan_error.field};
-      return fmt::format("fault {} {}", place + 1, plan_error.text);
+      const Fault& wrong = scenario.fault(place);
+      return fmt::format("fault {} {}", wrong.has_id() ? wrong.id() : place + 1, plan_error.text);
     }
     for (Fault& fault : expand_repeats(scenario.fault(place))) {
       spec.plan.push_back(std::move(fault));

@@ -4,9 +4,11 @@
 //   verdict            "ok", "violation", "vacuous", "undecided" or "unsupported"
 //   reason             why the run is vacuous, undecided or unsupported, otherwise ""
 //   violation          null, or an object with the texts promise and message, `at`, the time at
-//                      which the violation shows, and `entry`, the index of the log entry that it
-//                      is about, or 0. `is_stall` is true if the nodes did not recover in time,
+//                      which the violation shows, and `entries`, the indexes of the log entries
+//                      that it names. `is_stall` is true if the nodes did not recover in time,
 //                      and `is_hang` if the run had too many events.
+//   digest             as the terminal prints it
+//   outages            [begin, end, its length as text, a sentence]: see longest_outages()
 //   events, end        the number of events, and the time at the end of the run
 //   first, last        the events that the page contains: see kEventCountMax
 //   nodes, clients     how many there are
@@ -22,8 +24,8 @@
 //   members, followers, sessions, unsynced
 //                      [event, at, host, TEXT]: see Story::Detail
 //   log                [event, at, host, index, term, TEXT]: see Story::LogEntry
-//   faults             [begin, end or -1, hosts, TEXT]: see Story::FaultSpan. `hosts` has a bit for
-//                      each node.
+//   faults             [begin, end or -1, hosts, id, TEXT]: see Story::FaultSpan. `hosts` has a bit
+//                      for each node.
 //   operations         [lane, begin, end or -1, 1 if it is part of the violation, TEXT]: what the
 //                      clients requested. A lane is one of a client's concurrent sequences of
 //                      operations. The text has three parts, with tabs between them: the style of
@@ -34,7 +36,9 @@
 //   traffic            [at, from, to, bytes]: what real programs have sent to other nodes
 //   printed            [position, 1 if it is an error]: the rows of `lines` that programs print
 //   threads            [at, how long it is delayed or 0, thread, where]: see RaceSide
-//   outline            the most important lines, in the same format as `lines`: see outline_of()
+//   outline            the most important lines, in the same format as `lines`: see outline_of().
+//                      Without a violation, these are the main events.
+//   marks              [position, text]: the rows of `outline` that have a TraceLine::mark
 //
 // All times are in microseconds. Nodes are numbered from 0, and the clients have the numbers after
 // them. In rows that begin with [event, at], these two numbers are differences from the previous
@@ -52,9 +56,13 @@
 
 #include "core/text.h"
 #include "sim/checker/html/html_text.h"
+#include "sim/explain/event_list.h"
 #include "sim/explain/explain.h"
 #include "sim/explain/json.h"
+#include "sim/explain/marks.h"
+#include "sim/explain/outages.h"
 #include "sim/explain/program_log.h"
+#include "sim/explain/service.h"
 #include "sim/page/page.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/world/client_schedule.h"
@@ -66,6 +74,7 @@ namespace {
 // The HTML report includes an outline of the events that led to a failure. A long outline is hard
 // to read, so it is cut to about this many lines.
 constexpr size_t kOutlineCountMax = 80;
+constexpr size_t kMainEventCountMax = 300;
 
 // The HTML report shows at most this many events, because browsers become slow with millions of
 // events.
@@ -118,10 +127,17 @@ class TextCompressor {
 
 class Report {
  public:
-  Report(const RunSpec& spec, const RunResult& result, const Story& story)
-      : spec_(spec), result_(result), story_(story), lines_(story.lines()) {
+  Report(const World& world, const RunResult& result)
+      : spec_(world.spec()),
+        result_(result),
+        story_(world.story()),
+        chronicle_(world.chronicle()),
+        lines_(story_.lines()) {
     split_into_pieces(/*folds=*/false, lines_);
     choose_events();
+    outline_ = result.violation || spec_.subject.outlines_passing_runs
+                   ? outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines
+                   : main_lines();
   }
 
   // Returns the data of the run as JSON.
@@ -131,6 +147,7 @@ class Report {
                           {"verdict", to_string(result_.verdict)},
                           {"reason", result_.reason},
                           {"violation", violation_json()},
+                          {"digest", fmt::format("{:016x}", result_.digest)},
                           {"events", result_.event_count},
                           {"end", result_.sim_time.count() / 1000},
                           {"first", first_event_},
@@ -172,8 +189,13 @@ class Report {
     append_rows("faults", story_.faults(), [this](const Story::FaultSpan& fault) {
       uint64_t hosts = 0;
       for (const uint32_t host : fault.targets) hosts |= uint64_t{1} << host;
-      append(us_of(fault.begin), fault.end ? us_of(*fault.end) : -1, hosts);
+      append(us_of(fault.begin), fault.end ? us_of(*fault.end) : -1, hosts,
+             spec_.plan[fault.position].id());
       texts_.append(fault.text, row_);
+    });
+    append_rows("outages", outages_of(result_, chronicle_), [this](const Outage& outage) {
+      append(us_of(outage.begin), us_of(outage.end), span_text(outage.length),
+             chronicle_.outages.empty() ? "" : outage_text(outage, chronicle_));
     });
     if (story_.requests().empty()) {
       append_operations();
@@ -185,14 +207,19 @@ class Report {
       std::vector<std::string> parts = {to_string(line.who), line.text()};
       if (line.kind == TraceLine::kStep)
         parts = {to_string(line.who), line.words, line.effects_text()};
+      parts.back() += line.repeats_text();
       for (std::string& part : parts) std::ranges::replace(part, '\t', ' ');
       texts_.append(fmt::to_string(fmt::join(parts, "\t")), row_);
     };
     const std::vector<TraceLine> lines = visible_rows(lines_);
     append_rows("lines", lines, write_line);
     append_programs(lines);
-    append_rows("outline", outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines,
-                write_line);
+    append_rows("outline", outline_, write_line);
+    Json marks = Json::array();
+    for (size_t i = 0; i < outline_.size(); ++i) {
+      if (!outline_[i].mark_text().empty()) marks.push(Json::array({i, outline_[i].mark_text()}));
+    }
+    data_.add("marks", marks);
     return data_.add("patterns", Json::array_of(texts_.patterns())).text();
   }
 
@@ -221,6 +248,24 @@ class Report {
     append(number - previous_event_, us_of(at) - previous_us_);
     previous_event_ = number;
     previous_us_ = us_of(at);
+  }
+
+  // Returns the main events that the terminal chooses from. Each leads to the nearest line.
+  std::vector<TraceLine> main_lines() const {
+    const std::vector<MainEvent> events =
+        main_events(spec_, result_, chronicle_, VirtualTime(result_.sim_time), {});
+    std::vector<TraceLine> lines;
+    for (const MainEvent& event : most_telling(
+             events, {.line_count_max = kMainEventCountMax, .rank_max = rank::kDetail - 1})) {
+      const auto same_time = std::ranges::equal_range(lines_, event.moment.at, {}, &TraceLine::at);
+      auto line = std::ranges::find(same_time, event.who, &TraceLine::who);
+      if (line == same_time.end()) line = same_time.begin();
+      lines.push_back({.at = event.moment.at,
+                       .who = event.who,
+                       .words = event.text,
+                       .event = line == lines_.end() ? result_.event_count : line->event});
+    }
+    return lines;
   }
 
   // Chooses which events of the run appear in the HTML report. The report has room for at most
@@ -336,10 +381,12 @@ class Report {
   Json violation_json() const {
     if (!result_.violation) return {};
     const Violation& violation = *result_.violation;
+    Json entries = Json::array();
+    for (const LogIndex entry : entries_named_by(violation)) entries.push(entry.value());
     return Json::object({{"promise", description_of(violation.oracle).rule},
                          {"message", violation.message.text()},
                          {"at", violation_ns(result_, story_) / 1000},
-                         {"entry", violation.entry.value()},
+                         {"entries", entries},
                          {"is_stall", violation.oracle == Oracle::kLiveness ||
                                           violation.oracle == Oracle::kConvergence},
                          {"is_hang", violation.oracle == Oracle::kHang}});
@@ -352,7 +399,7 @@ class Report {
     size_t position = 0;
     append_rows("operations", result_.history, [&](const Operation& operation) {
       const bool is_marked = std::binary_search(culprits.begin(), culprits.end(), position++) ||
-                             is_culprit(operation.client, operation.invoke_ns);
+                             is_culprit(operation.client, operation.invoke_ns, operation.return_ns);
       append(operation.client, operation.invoke_ns / 1000,
              operation.return_ns ? *operation.return_ns / 1000 : -1, is_marked ? 1 : 0);
       texts_.append(fmt::format("{}\t{}\t{} {} of {}", checker_html::class_of(operation),
@@ -368,7 +415,7 @@ class Report {
   void append_requests() {
     append_rows("operations", story_.requests(), [&](const Story::Request& request) {
       append(request.lane, request.begin_ns / 1000, request.end_ns ? *request.end_ns / 1000 : -1,
-             is_culprit(request.lane, request.begin_ns) ? 1 : 0);
+             is_culprit(request.lane, request.begin_ns, request.end_ns) ? 1 : 0);
       Operation operation;
       operation.kind = request.is_read ? Operation::Kind::kGet : Operation::Kind::kAdd;
       operation.status = request.status;
@@ -385,8 +432,13 @@ class Report {
     });
   }
 
-  bool is_culprit(uint64_t lane, int64_t begin_ns) const {
+  bool is_culprit(uint64_t lane, int64_t begin_ns, std::optional<int64_t> end_ns) const {
     if (!result_.violation) return false;
+    const auto is_its_answer = [&](const TraceLine& line) {
+      return line.mark != TraceLine::Mark::kNone && line.who == Who::client(client_of_lane(lane)) &&
+             line.at.time_since_epoch().count() == end_ns;
+    };
+    if (std::ranges::any_of(outline_, is_its_answer)) return true;
     const std::vector<InvolvedRequest>& involved = result_.violation->requests;
     return std::any_of(involved.begin(), involved.end(), [&](const InvolvedRequest& one) {
       return one.client == client_of_lane(lane) && one.invoke_ns == begin_ns;
@@ -406,7 +458,9 @@ class Report {
   const RunSpec& spec_;
   const RunResult& result_;
   const Story& story_;
+  const Chronicle& chronicle_;
   std::vector<TraceLine> lines_;
+  std::vector<TraceLine> outline_;
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;
   uint64_t last_event_ = 0;
@@ -437,9 +491,8 @@ void append_data(std::string_view id, std::string_view json, std::string& page) 
 
 }  // namespace
 
-std::string report_html(const RunSpec& spec, const RunResult& result, const Story& story,
-                        std::string_view title, std::string_view replay,
-                        std::string_view debugger) {
+std::string report_html(const World& world, const RunResult& result, std::string_view title,
+                        std::string_view replay, std::string_view debugger) {
   const bool is_debugger = !debugger.empty();
   std::string page = page_head(title, "report.css", is_debugger);
   page += page_file("report.html");
@@ -451,7 +504,7 @@ std::string report_html(const RunSpec& spec, const RunResult& result, const Stor
     for (std::string line; std::getline(lines, line);) html += escaped(line) + "\n";
     page.insert(page.rfind("</header>"), html + "</pre></details>");
   }
-  append_data("run", Report(spec, result, story).json(title, replay), page);
+  append_data("run", Report(world, result).json(title, replay), page);
   std::vector<std::string_view> scripts = {"report_run.js",  "report_view.js",
                                            "report_draw.js", "report_details.js",
                                            "report_log.js",  "report_controls.js"};

@@ -18,9 +18,8 @@ namespace tally::sim {
 // - `title`: the page's heading. It will be escaped.
 // - `replay`: the shell command that repeats the run. It will be escaped.
 // - `debugger`: optional JSON data for the interactive debugger (sim/cli/commands/play.h).
-// REQUIRES: `spec`, `result` and `story` describe the same run.
-std::string report_html(const RunSpec& spec, const RunResult& result, const Story& story,
-                        std::string_view title, std::string_view replay,
-                        std::string_view debugger = {});
+// REQUIRES: `world` has run with RunSpec::explain, and has ended with `result`.
+std::string report_html(const World& world, const RunResult& result, std::string_view title,
+                        std::string_view replay, std::string_view debugger = {});
 
 }  // namespace tally::sim

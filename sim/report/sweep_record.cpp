@@ -137,7 +137,9 @@ bool read_shard(const dom::element& shard, SweepRecord::Part& part) {
 
 // This and the next function return an error message, or an empty string on success.
 std::string add_part(const dom::element& swept, std::string_view file, SweepRecord& record) {
-  SweepRecord::Part part{.flags = text_in(swept, "flags"), .file = std::string(file)};
+  SweepRecord::Part part{.flags = text_in(swept, "flags"),
+                         .folder = text_in(swept, "folder"),
+                         .file = std::string(file)};
   if (!read_range(swept, "range", part.first_seed, part.last_seed))
     return "the range of seeds is not valid";
   dom::element shard;

@@ -55,6 +55,7 @@ struct SweepRecord {
   // first and last random seed.
   struct Part {
     std::string flags;
+    std::string folder = {};  // in which the sweep has run; empty if its release does not say
     uint64_t first_seed = 0;
     uint64_t last_seed = 0;
     std::string file;

@@ -86,6 +86,11 @@ class SweepPage {
                             html_text(facts_.program), first, last,
                             html_text(flags, kCommandBytesMax), shards));
     }
+    if (!record_.parts.empty() && !record_.parts.front().folder.empty()) {
+      lines.add(fmt::format(R"(<p class="counts" id="folder">The commands on this page run in the )"
+                            "folder <code>{}</code></p>",
+                            html_text(record_.parts.front().folder)));
+    }
     return lines.between("", "");
   }
 

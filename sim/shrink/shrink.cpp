@@ -134,6 +134,7 @@ class UsualSteps {
     }
     shrink_thoroughly(record);
     reduce_to_minimum();
+    send_operations_before_healing();
   }
 
  private:
@@ -897,6 +898,15 @@ class UsualSteps {
       reduced |= reduce_operations(Thoroughness::kOneMinimal);
       reduced |= reduce_noise(Thoroughness::kOneMinimal);
     }
+  }
+
+  // A later operation is sent only if the recovery happens to last that long.
+  void send_operations_before_healing() {
+    int64_t end_ms = best_.params.duration_ms();
+    for (const ClientOperation& one : best_.operations)
+      end_ms = std::max(end_ms, (one.at_us() + 999) / 1000);
+    if (end_ms == best_.params.duration_ms()) return;
+    accept_change([&](RunSpec& spec) { spec.params.set_duration_ms(end_ms + 1); });
   }
 
   // Checks that the run really hangs: it must not finish even after `budget` events. Returns "" if

@@ -172,8 +172,7 @@ std::string header_comment(const ShrinkResult& result, const std::string& origin
   if (result.expectation) return text + "#\n# This scenario fails until its `expect` holds.\n\n";
   text +=
       "#\n# This scenario expects the violation, so it passes as long as the bug exists. Once the\n"
-      "# bug is fixed, change `expect` to what should happen instead. All checkers stay "
-      "active.\n\n";
+      "# bug is fixed, delete the line `expect`. Then it passes, and fails if the bug returns.\n\n";
   return text;
 }
 

@@ -74,7 +74,14 @@ std::optional<Envelope> LocalReads::begin_read(uint32_t host) {
   reader.committed = oracles_.committed_index();
   reader.index.reset();
   schedule_next(host);
-  trace(reader, nullptr);
+  if (MessageNarrator* messages = narrator_of(network_)) {
+    constexpr const char* kPromises[] = {", by a read index", "", ", with a token",
+                                         ", which may be stale"};
+    messages->narrator().write_line(
+        {queue_.now(), Who::client(client_of_lane(reader.id.lane)),
+         fmt::format("asks n{} within its process: {}{}", host + 1, query_text(reader),
+                     kPromises[static_cast<size_t>(reader.read_kind)])});
+  }
   ClientRequest request;
   request.request_id = reader.id.sequence;
   if (reader.read_kind == ReadKind::kReadIndex) {
@@ -93,6 +100,8 @@ bool LocalReads::take_answer(uint32_t host, const Envelope& envelope) {
   if (!reader.is_pending || answer.request_id != reader.id.sequence) return true;
   if (answer.outcome == Outcome::kOk && reader.read_kind == ReadKind::kReadIndex) {
     reader.index = answer.index;
+    tell_answer(reader, fmt::format("the read index {}", answer.index.value()));
+    check_answer(reader, answer.index, Duration(0));
     return true;
   }
   reader.is_pending = false;
@@ -102,6 +111,12 @@ bool LocalReads::take_answer(uint32_t host, const Envelope& envelope) {
   if (answer.age == Duration(0)) {
     record_answer(reader,
                   {.status = Operation::Status::kOk, .index = answer.index, .reply = answer.reply});
+  } else {
+    tell_answer(reader,
+                fmt::format("an answer from its state after entry {}, {}", answer.index.value(),
+                            answer.age == kAgeUnknown
+                                ? "of unknown age"
+                                : fmt::format("at most {} ms old", ms_text(answer.age.count()))));
   }
   if (answer.index > newest_token_.index) newest_token_ = {answer.term, answer.index};
   return true;
@@ -116,9 +131,8 @@ void LocalReads::after_step(const TallyHost& host) {
   Reader& reader = readers_[host.number()];
   if (!reader.is_pending || !reader.index) return;
   const ReplicatedState& state = host.node().state();
-  if (state.applied_index() < *reader.index) return;
+  if (state.applied_index() < *reader.index || state.is_within_entry()) return;
   reader.is_pending = false;
-  check_answer(reader, *reader.index, Duration(0));
   record_answer(reader, answer_query(state.machine(), workload_.request(reader.id, reader.read),
                                      state.applied_index()));
 }
@@ -142,8 +156,11 @@ void LocalReads::check_rejection(uint32_t host, const ClientResponse& answer) {
 // A node has answered a read, and says: "My data includes log entry `index`, and is at most `age`
 // old." This function checks that claim. It also checks that the client allowed data that old.
 void LocalReads::check_answer(const Reader& reader, LogIndex index, Duration age) {
-  const FailureText who = mentioning("{} answers a read from the state after entry {}",
-                                     NodeId(reader.id.lane - readers_.front().id.lane + 1), index);
+  const NodeId node(reader.id.lane - readers_.front().id.lane + 1);
+  const FailureText who =
+      reader.read_kind == ReadKind::kReadIndex
+          ? mentioning("{} gives a read the read index {}", node, index)
+          : mentioning("{} answers a read from the state after entry {}", node, index);
   if (index < reader.token.index) {
     oracles_.violate(Oracle::kReads, "a token is ignored",
                      who + mentioning(", but the client's token requires at least entry {}",
@@ -186,24 +203,30 @@ LogIndex LocalReads::committed_before(Duration age) const {
 void LocalReads::record_answer(const Reader& reader, OperationResult result) {
   result.invoke_ns = reader.invoke_ns;
   result.return_ns = queue_.now().time_since_epoch().count();
-  trace(reader, &result);
+  if (narrator_of(network_) != nullptr) {
+    tell_answer(reader,
+                fmt::format("{} from its state after entry {}",
+                            result.reply.empty() ? "no reply" : workload_.reply_text(result.reply),
+                            result.index.value()));
+  }
   completed_reads_.push_back({reader.id, reader.read, std::move(result)});
 }
 
-// Writes a line about the beginning of a read, or about its `answer`.
-void LocalReads::trace(const Reader& reader, const OperationResult* answer) const {
+std::string LocalReads::query_text(const Reader& reader) const {
+  return printable(workload_.query_text(workload_.request(reader.id, reader.read)));
+}
+
+// The client's line follows that of the step in which its node answers.
+void LocalReads::tell_answer(const Reader& reader, const std::string& answer) const {
   MessageNarrator* messages = narrator_of(network_);
   if (messages == nullptr) return;
-  const uint64_t node = reader.id.lane - readers_.front().id.lane + 1;
-  const std::string query = workload_.query_text(workload_.request(reader.id, reader.read));
-  std::string text = fmt::format("asks n{} within its process: {}", node, query);
-  if (answer != nullptr) {
-    text = fmt::format("from n{}: {} for '{}', after entry {}", node,
-                       answer->reply.empty() ? "no reply" : workload_.reply_text(answer->reply),
-                       query, answer->index.value());
-  }
-  messages->narrator().write_line(
-      {queue_.now(), Who::client(client_of_lane(reader.id.lane)), printable(text)});
+  const uint64_t host = reader.id.lane - readers_.front().id.lane;
+  const Who client = Who::client(client_of_lane(reader.id.lane));
+  Narrator::Pending& node = messages->narrator().pending(host);
+  node.effects.insert(node.effects.begin(), {"answers " + to_string(client)});
+  node.later_lines.push_back(
+      {queue_.now(), client,
+       fmt::format("from n{}, for '{}': {}", host + 1, query_text(reader), printable(answer))});
 }
 
 void LocalReads::finish() {

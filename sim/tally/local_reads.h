@@ -103,7 +103,8 @@ class LocalReads {
   LogIndex committed_before(Duration age) const;
   void check_rejection(uint32_t host, const ClientResponse& answer);
   void record_answer(const Reader& reader, OperationResult result);
-  void trace(const Reader& reader, const OperationResult* answer) const;
+  std::string query_text(const Reader& reader) const;
+  void tell_answer(const Reader& reader, const std::string& answer) const;
   static bool allows_old_data(const Reader& reader) {
     return reader.read_kind == ReadKind::kStale || reader.token.index != LogIndex(0);
   }

@@ -439,6 +439,12 @@ Effects TallyHost::step_effects(const std::string& causes) const {
       effects.back().text += fmt::format(" (this node's log ends at {}, term {})",
                                          log.last_index().value(), log.last_term().value());
     }
+    if (note.kind == NoteKind::members_changed || note.kind == NoteKind::members_change_begun) {
+      const Log& log = node_->raft().log();
+      const LogIndex index(note.a);
+      if (index > log.base_index() && index <= log.last_index())
+        effects.back().text = fmt::format("entry {}: {}", note.a, entry_text(index));
+    }
   }
   add_effect(effects, printable(node_->last_obstacle()));
   add_proposals(causes, effects);

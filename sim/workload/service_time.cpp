@@ -28,7 +28,7 @@ Story::Request as_request(const Operation& operation) {
           .answer = std::move(answer)};
 }
 
-Duration longest_wait(const std::vector<ClientWait>& waits, bool of_reads) {
+void add_outages(const std::vector<ClientWait>& waits, bool of_reads, std::vector<Outage>& all) {
   enum Change : uint8_t { kBegins, kIsServed, kFails };
   std::vector<std::pair<VirtualTime, Change>> changes;
   for (const ClientWait& wait : waits) {
@@ -40,18 +40,20 @@ Duration longest_wait(const std::vector<ClientWait>& waits, bool of_reads) {
   }
   std::ranges::sort(changes);
   int64_t waiting_count = 0;
-  VirtualTime previous{};
-  Duration unserved{0};
-  Duration longest{0};
+  Outage open{.begin = {}, .end = {}, .is_of_reads = of_reads, .has_ended = false};
   for (const auto& [at, change] : changes) {
-    if (waiting_count > 0) unserved += at - previous;
-    previous = at;
-    longest = std::max(longest, unserved);
-    if (change == kIsServed) unserved = Duration(0);
+    if (waiting_count > 0) open.length += at - open.end;
+    if (open.length == Duration(0)) open.begin = at;
+    open.end = at;
+    if (change == kIsServed && open.length > Duration(0)) {
+      all.emplace_back(open).has_ended = true;
+      open.begin = at;
+      open.length = Duration(0);
+    }
     waiting_count += change == kBegins ? 1 : -1;
     CHECK(waiting_count >= 0, "a request ends before it begins");
   }
-  return longest;
+  if (open.length > Duration(0)) all.push_back(open);
 }
 
 }  // namespace
@@ -63,13 +65,21 @@ std::vector<Story::Request> requests_in(const History& history) {
   return requests;
 }
 
-// A leader that commits nothing may still answer reads.
-Duration longest_time_without_service(const std::vector<ClientWait>& waits) {
-  return std::max(longest_wait(waits, /*of_reads=*/false), longest_wait(waits, /*of_reads=*/true));
+std::vector<Outage> longest_outages(const std::vector<ClientWait>& waits) {
+  constexpr size_t kCountMax = 3;
+  std::vector<Outage> all;
+  // A leader that commits nothing may still answer reads.
+  for (const bool of_reads : {false, true}) add_outages(waits, of_reads, all);
+  std::vector<Outage> longest;
+  while (!all.empty() && longest.size() < kCountMax) {
+    const Outage next = longest.emplace_back(*std::ranges::max_element(all, {}, &Outage::length));
+    std::erase_if(all,
+                  [&](const Outage& one) { return one.begin < next.end && one.end > next.begin; });
+  }
+  return longest;
 }
 
-Duration longest_time_without_service(const std::vector<Story::Request>& requests,
-                                      VirtualTime end) {
+std::vector<Outage> longest_outages(const std::vector<Story::Request>& requests, VirtualTime end) {
   std::vector<ClientWait> waits;
   for (const Story::Request& request : requests) {
     waits.push_back({.is_read = request.is_read,
@@ -77,7 +87,7 @@ Duration longest_time_without_service(const std::vector<Story::Request>& request
                      .begin = VirtualTime(Duration(request.begin_ns)),
                      .end = request.end_ns ? VirtualTime(Duration(*request.end_ns)) : end});
   }
-  return longest_time_without_service(waits);
+  return longest_outages(waits);
 }
 
 }  // namespace tally::sim

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "core/counter/history.h"
+#include "sim/world/chronicle.h"
 #include "sim/world/story.h"
 
 namespace tally::sim {
@@ -18,10 +19,10 @@ struct ClientWait {
   VirtualTime end;
 };
 
-// Returns the longest time for which writes have waited between two answers to writes, or reads
-// between two answers to reads. An error is no answer, but a refusal by the state machine is. Time
-// in which no such request waits does not count.
-Duration longest_time_without_service(const std::vector<ClientWait>& waits);
-Duration longest_time_without_service(const std::vector<Story::Request>& requests, VirtualTime end);
+// Returns the few longest times for which writes have waited between two answers to writes, or
+// reads between two answers to reads. An error is no answer, but a refusal by the state machine is.
+// The longest comes first, and none overlaps a longer one.
+std::vector<Outage> longest_outages(const std::vector<ClientWait>& waits);
+std::vector<Outage> longest_outages(const std::vector<Story::Request>& requests, VirtualTime end);
 
 }  // namespace tally::sim

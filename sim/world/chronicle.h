@@ -31,9 +31,19 @@ enum class Standing : uint8_t {
   kCutOff,  // the hosts that it reaches in both directions are no majority, even with itself
   kCutOffLeader,
   kRepairing,
+  kStarting,  // a server runs, but has no node yet, or none any more
   kPaused,
   kDown,
   kFrozen,
+};
+
+// A time in which requests have waited, and none of their kind has got an answer.
+struct Outage {
+  VirtualTime begin;
+  VirtualTime end;
+  Duration length{0};  // without the times in which no request has waited
+  bool is_of_reads = false;
+  bool has_ended = true;  // with an answer
 };
 
 struct Chronicle {
@@ -84,7 +94,7 @@ struct Chronicle {
   };
   // Any other event, such as the exit of a process.
   struct Line {
-    enum Kind : uint8_t { kPlain, kLongWait, kDamage };
+    enum Kind : uint8_t { kPlain, kLongWait, kDamage, kRefusal };
 
     Moment moment;
     Who who;
@@ -115,6 +125,7 @@ struct Chronicle {
   std::vector<Line> lines;
   // The requests of the clients, unless RunResult::history has them.
   std::vector<Story::Request> requests;
+  std::vector<Outage> outages;  // only of Tally's nodes; see longest_outages()
   uint64_t moment_count = 0;
 };
 

@@ -197,6 +197,12 @@ void ClientSchedule::count(Operation::Status status) {
   }
 }
 
+bool ClientSchedule::has_begun(const OperationId& id) const {
+  return std::ranges::any_of(started_, [&](const StartedOperation& one) {
+    return one.id.lane == id.lane && one.id.sequence == id.sequence;
+  });
+}
+
 std::vector<ClientOperation> ClientSchedule::started_operations() const {
   std::vector<ClientOperation> all;
   for (const StartedOperation& started : started_) {

@@ -150,6 +150,7 @@ class ClientSchedule {
   void count_answers(uint64_t count) { counts_.ok += count; }
 
   const OperationCounts& counts() const { return counts_; }
+  bool has_begun(const OperationId& id) const;
   // Returns the operations that have begun so far, oldest first. Another run can be given them.
   std::vector<ClientOperation> started_operations() const;
   // The number of clients, including the prober: the last one, which has no schedule and tests the

@@ -721,11 +721,11 @@ void FaultRunner::count_failed_sync(const Host& host) {
 void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
   if (reason == Host::ExitReason::kNone) return;
   env_.narrator.forget_causes(host);
+  env_.cluster.on_node_down(host, /*is_killed=*/false);
   env_.narrator.write_main_line(
       env_.queue.now(), Who::node(host.id().value()),
       reason == Host::ExitReason::kCrashPoint ? "loses power during disk I/O" : host.exit_text());
   if (reason == Host::ExitReason::kCrashPoint) trace_undone_names(host);
-  env_.cluster.on_node_down(host, /*is_killed=*/false);
   for (size_t position = 0; position < fault_states_.size(); ++position) {
     const Fault& fault = env_.plan[position];
     if (fault_states_[position].hit || !acts_on(position, host.number())) continue;

@@ -39,19 +39,23 @@ void Narrator::add_sockets_cause(const Host& host) {
   pending(host.number()).has_vague_cause = true;
 }
 
-void Narrator::forget_causes(const Host& host) { pending(host.number()) = Pending(); }
+void Narrator::forget_causes(const Host& host) {
+  Pending collected = std::exchange(pending(host.number()), Pending());
+  for (TraceLine& line : collected.later_lines) write_line(std::move(line));
+}
 
 void Narrator::step(VirtualTime at, const Host& host, Effects effects,
                     const std::vector<Note>& notes, bool always) {
   Pending collected = std::exchange(pending(host.number()), Pending());
   effects.insert(effects.end(), collected.effects.begin(), collected.effects.end());
-  if (effects.empty() && always) add_effect(effects, "nothing to report");
-  if (effects.empty() && !collected.has_news) return;
+  if (always) effects.insert(effects.end(), collected.sent.begin(), collected.sent.end());
+  if (effects.empty() && !collected.has_news && !always) return;
   TraceLine line{at, Who::node(host.id().value()), std::move(collected.causes), TraceLine::kStep,
                  std::move(effects)};
   for (const Note& note : notes) line.notes.push_back(note.kind);
   line.is_noise = collected.noise;
   write_line(std::move(line));
+  for (TraceLine& later : collected.later_lines) write_line(std::move(later));
 }
 
 void Narrator::on_check_failed(VirtualTime at, const std::string& why) {
@@ -72,8 +76,9 @@ void Narrator::write_line(TraceLine line) {
   if (story_ != nullptr) story_->add_line(std::move(line));
 }
 
-void Narrator::write_main_line(VirtualTime at, Who who, std::string words) {
-  if (chronicle_ != nullptr) chronicle_->record_line(at, who, words);
+void Narrator::write_main_line(VirtualTime at, Who who, std::string words,
+                               Chronicle::Line::Kind kind) {
+  if (chronicle_ != nullptr) chronicle_->record_line(at, who, words, kind);
   write_line({at, who, std::move(words)});
 }
 

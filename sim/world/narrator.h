@@ -28,7 +28,7 @@ class Narrator {
   // main ones. Each may be null. The last two must outlive the narrator.
   Narrator(TraceReader reader, Story* story, Chronicle* chronicle = nullptr)
       : reader_(std::move(reader)), story_(story), chronicle_(chronicle) {}
-  // Null unless RunSpec::keeps_chronicle is true.
+  // Null unless the run keeps one.
   Chronicle* chronicle() const { return chronicle_; }
   // Returns true if anybody reads or records the trace of this run. If nobody does, callers can
   // skip building the text for the trace.
@@ -65,7 +65,8 @@ class Narrator {
 
   void write_line(TraceLine line);
   // Writes a line that the chronicle gets too. Call this even if is_enabled() returns false.
-  void write_main_line(VirtualTime at, Who who, std::string words);
+  void write_main_line(VirtualTime at, Who who, std::string words,
+                       Chronicle::Line::Kind kind = Chronicle::Line::kPlain);
 
   // The trace shows a node's inputs and its reactions on one line: "causes -> effects". The parts
   // become known one by one. This struct collects them until the line is printed.
@@ -86,6 +87,8 @@ class Narrator {
     // True if the node has answered a client's read from its own data. False if it only forwarded
     // the leader's answer.
     bool read = false;
+    Effects sent;  // all other messages, which are told only if the step breaks a rule
+    std::vector<TraceLine> later_lines;  // of clients within the node's process
   };
 
   Pending& pending(size_t number);

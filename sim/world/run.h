@@ -191,7 +191,7 @@ struct RunResult {
   ExcuseCounts excuses;
   // Only Tally's nodes count their answers.
   AnswerCounts answers;
-  // Only for Tally's nodes (see longest_time_without_service()).
+  // Only for Tally's nodes (see longest_outages()).
   Duration longest_without_service{0};
   // See RaftCluster::reached(), kDataRead and kMachineCommands.
   std::map<std::string, uint64_t> reached;

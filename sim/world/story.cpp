@@ -35,6 +35,7 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   EventRecord record;
   record.at = event.at;
   record.endpoint = kNoEndpoint;
+  record.origin = origin;
   if (is_host_event(event.kind) || event.kind == EventKind::kSegment) record.endpoint = event.who;
   if (is_client_event(event.kind)) record.endpoint = host_count_ + event.who;
   if (origin > 0) record.causes.push_back(origin);

@@ -166,6 +166,8 @@ class Story {
   // Returns the part of the trace that shows `events` and everything that led to them, oldest line
   // first.
   std::vector<TraceLine> lines_leading_to(const std::vector<uint64_t>& events) const;
+  // Returns the event that has scheduled this one, for example by sending a message, or 0.
+  uint64_t origin_of(uint64_t event) const { return events_[event - 1].origin; }
   // Returns the number of the event that happened on this client exactly at the time `at`, or 0 if
   // there is none. If there are several, returns the last one.
   uint64_t client_event_at(uint32_t client, VirtualTime at) const;
@@ -180,6 +182,7 @@ class Story {
   struct EventRecord {
     VirtualTime at;
     uint32_t endpoint = 0;
+    uint64_t origin = 0;
     // The numbers of the events that led directly to this event.
     std::vector<uint64_t> causes;
     std::vector<TraceLine> lines;

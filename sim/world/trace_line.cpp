@@ -21,6 +21,7 @@ std::string to_string(Who who) {
     case Who::kExcuse: return "excuse";
     case Who::kWorld: return "world";
     case Who::kCheck: return "check";
+    case Who::kOperator: return "operator";
   }
   return {};
 }
@@ -40,11 +41,26 @@ std::string TraceLine::text() const {
     case kStep: return words + " -> " + effects_text();
     case kLog: return "| " + words;
     case kCommit: return fmt::format("commits {}: {}", entry_text(), words);
-    case kRepeats: return fmt::format("... {} more like those above", count);
     case kOmission: return fmt::format("... {} lines in between", count);
     default: break;
   }
   return (kind == kFaultEnd ? "ends: " : "") + (fault_id ? fault_label() + " " : "") + words;
+}
+
+std::string TraceLine::repeats_text() const {
+  if (repeat_count == 0) return {};
+  return fmt::format(" (+{} like it until {} ms)", repeat_count,
+                     repeats_until.time_since_epoch() / ms(1));
+}
+
+std::string_view TraceLine::mark_text() const {
+  switch (mark) {
+    case Mark::kNone: break;
+    case Mark::kContradicted: return "contradicted later";
+    case Mark::kViolation: return "violation";
+    case Mark::kWrongAnswer: return "wrong answer";
+  }
+  return {};
 }
 
 std::string TraceLine::fault_label() const { return fmt::format("fault {}:", fault_id.value()); }

@@ -20,7 +20,17 @@ namespace tally::sim {
 
 // Whom a line is about.
 struct Who {
-  enum Kind : uint8_t { kNobody, kNode, kClient, kFault, kPhase, kExcuse, kWorld, kCheck };
+  enum Kind : uint8_t {
+    kNobody,
+    kNode,
+    kClient,
+    kFault,
+    kPhase,
+    kExcuse,
+    kWorld,
+    kCheck,
+    kOperator
+  };
 
   static Who node(uint64_t id) { return {kNode, id}; }
   static Who client(uint64_t number) { return {kClient, number}; }
@@ -63,9 +73,11 @@ struct TraceLine {
     kBulkLoad,       // its end
     kDetail,         // continues the line before it
     kAside,          // the same, but a story can do without it
-    kRepeats,        // stands for `count` lines like earlier ones
     kOmission,       // stands for `count` other lines
   };
+
+  // What a line has to do with the violation. Only outline_of() sets it.
+  enum class Mark : uint8_t { kNone, kContradicted, kViolation, kWrongAnswer };
 
   // A part of a program's line, with the write that has added it.
   struct Piece {
@@ -84,6 +96,10 @@ struct TraceLine {
   LogIndex entry = {};
   bool is_of_records = false;  // `entry` is in the log of the records
   size_t count = 0;
+  Mark mark = Mark::kNone;
+  // In a story, a line may stand for this many later ones like it.
+  size_t repeat_count = 0;
+  VirtualTime repeats_until{};
   uint64_t event = 0;  // the number of the simulated event, from 1 on; only a Story sets it
   // Orders what real programs do within one event. It is 0 in all other lines.
   uint64_t ordinal = 0;
@@ -111,6 +127,9 @@ struct TraceLine {
   std::string entry_text() const;
   std::string effects_text() const;
   std::string text() const;
+  // What a story adds to text(), such as " (+3 like it until 900 ms)".
+  std::string repeats_text() const;
+  std::string_view mark_text() const;
   // Such as "fault 3:". REQUIRES: there is a `fault_id`.
   std::string fault_label() const;
 };

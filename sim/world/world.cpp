@@ -52,7 +52,7 @@ World::World(const RunSpec& spec)
       story_(spec.explain ? std::make_unique<Story>(static_cast<uint32_t>(spec.params.nodes()),
                                                     clients_.client_count())
                           : nullptr),
-      chronicle_(spec.keeps_chronicle
+      chronicle_(spec.keeps_chronicle || spec.explain
                      ? std::make_unique<Chronicle>(static_cast<uint32_t>(spec.params.nodes()))
                      : nullptr),
       narrator_(spec.trace, story_.get(), chronicle_.get()),
@@ -320,6 +320,15 @@ void World::fill_counts() {
       continue;
     result_.remarks[fmt::format("fault {} did not begin {}", fault.id(),
                                 trigger_text(fault.trigger()))] = 1;
+  }
+  const std::vector<OperationId> ids = ids_of(spec_.operations);
+  for (size_t i = 0; i < ids.size() && spec_.variation_of.empty() && cluster_->is_over(); ++i) {
+    if (us(spec_.operations[i].at_us()) <= ms(spec_.params.duration_ms()) ||
+        clients_.has_begun(ids[i]))
+      continue;
+    result_.remarks[fmt::format("operation {} was never sent, because duration_ms is only {}",
+                                i + 1, spec_.params.duration_ms())] = 1;
+    break;
   }
   cluster_->fill_counts();
   if (!spec_.record) return;

@@ -52,7 +52,7 @@ class World {
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
   // returns that record. Do not call it if the option is off.
   const Story& story() const { return *story_; }
-  // REQUIRES: RunSpec::keeps_chronicle is true.
+  // REQUIRES: RunSpec::keeps_chronicle or RunSpec::explain is true.
   const Chronicle& chronicle() const { return *chronicle_; }
   // See Cluster::save_files(). Call this after run().
   std::string save_files(const std::string& directory) const {

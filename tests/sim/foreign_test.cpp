@@ -202,8 +202,9 @@ TEST_F(ForeignSystem, AStoryShowsBothCommitsEvenWithoutABaseIndex) {
       verdict(act,
               "fault { kind: PAUSE trigger { at_ms: 500 } target { node: 3 } duration_ms: 9 }"),
       "different entries are committed at one index");
-  EXPECT_THAT(story(), testing::ContainsRegex(
-                           "n[12] [^\n]*committed up to 1\n.*n3 [^\n]*committed up to 1\n"));
+  EXPECT_THAT(story(),
+              testing::ContainsRegex(
+                  "n[12] [^\n]*committed up to 1\n.*n3 [^\n]*committed up to 1 +<- violation"));
 }
 
 TEST_F(ForeignSystem, ALeaderNeedNotAppendAnEntryByItself) {
@@ -421,7 +422,7 @@ TEST_F(ForeignSystem, AFaultCanWaitForAnElectionAndTheReportShowsIt) {
   EXPECT_EQ(result.digest, digest);
   ASSERT_EQ(world.story().faults().size(), 1u);
   EXPECT_THAT(world.story().faults()[0].targets, testing::ElementsAre(1));
-  const std::string page = report_html(spec_, result, world.story(), "a run", "a command");
+  const std::string page = report_html(world, result, "a run", "a command");
   EXPECT_THAT(page, HasSubstr("a friendly ping"));
   EXPECT_THAT(page, HasSubstr("words of the node"));
 }

@@ -157,7 +157,7 @@ TEST(EventList, PrefersTheEventsBeforeAViolation) {
 TEST(EventList, CountsTheEventsThatGetNoLine) {
   const std::string text =
       event_list_text(many_and_one(), Chronicle(1), {.line_count_max = 2, .rank_max = 99});
-  EXPECT_THAT(text, HasSubstr("and 1 other event"));
+  EXPECT_THAT(text, HasSubstr("and 1 minor event"));
   EXPECT_THAT(text, Not(HasSubstr("once")));
 }
 
@@ -172,7 +172,7 @@ Story::Request request_between(int64_t begin_ms, int64_t end_ms, Operation::Stat
 TEST(TimeWithoutService, CountsOnlyWaitingBetweenTwoAnswers) {
   using enum Operation::Status;
   const auto longest_ms = [](const std::vector<Story::Request>& requests) {
-    return longest_time_without_service(requests, at_ms(9000)) / ms(1);
+    return longest_outages(requests, at_ms(9000)).at(0).length / ms(1);
   };
   EXPECT_EQ(longest_ms({request_between(0, 10, kOk), request_between(5000, 5020, kOk)}), 20);
   EXPECT_EQ(longest_ms({request_between(0, 300, kFailed), request_between(400, 700, kUnknown),

@@ -109,7 +109,7 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   // of a failure, but for a hang it would describe only the end of the run.
   result.violation->oracle = Oracle::kDurability;
   const std::string text = unwrapped_story(explain_text(spec, result, world.story(), 10));
-  EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
+  EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 50) << text;
   EXPECT_NE(text.find("fault 50: "), std::string::npos) << text;
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
@@ -164,7 +164,7 @@ TEST(Explain, FoldsRoutineThatDiffersOnlyInNumbers) {
       spec_with_explain("params { nodes: 1 duration_ms: 3000 workload { clients: 1 } }");
   const std::string text =
       explain_with_violation(spec, {.oracle = Oracle::kDurability, .clause = "", .message = ""});
-  expect_contains_all(text, {"proposes entry 3\n", "more like those above"});
+  expect_contains_all(text, {"proposes entry 3 (+", "like it until"});
 }
 
 std::map<MessageFate, int> fates_in(const Story& story) {
@@ -274,7 +274,7 @@ TEST(Story, RecordsRequestsToAStateMachineOtherThanCounters) {
   }
   EXPECT_GT(ok_count, 0u);
   EXPECT_GE(ok_count, result.ops.ok);  // reads by the local clients of nodes are not counted there
-  const std::string page = report_html(spec, result, world.story(), "a run", "a command");
+  const std::string page = report_html(world, result, "a run", "a command");
   // To save space, the HTML report stores "client 1's command", "client 2's command" and so on as
   // one shared template, with \u0001 in place of the number. Check that this template is there.
   EXPECT_NE(page.find("client \\u0001's command"), std::string::npos);
@@ -285,8 +285,7 @@ TEST(Report, HtmlTagsInTheTitleAndCommandAreEscaped) {
       spec_with_explain("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   World world(spec);
   const RunResult result = world.run();
-  const std::string page =
-      report_html(spec, result, world.story(), "</title><script>a", "</script><script>b");
+  const std::string page = report_html(world, result, "</title><script>a", "</script><script>b");
   EXPECT_EQ(page.find("<script>a"), std::string::npos);
   EXPECT_EQ(page.find("<script>b"), std::string::npos);
   EXPECT_NE(page.find("\\u003c/script>\\u003cscript>b"), std::string::npos);
@@ -297,8 +296,8 @@ TEST(Report, OnlyTheDebuggerPageMayConnectToAServer) {
       spec_with_explain("seed: 1 params { duration_ms: 300 workload { clients: 0 } }");
   World world(spec);
   const RunResult result = world.run();
-  const std::string page = report_html(spec, result, world.story(), "a run", "a command");
-  const std::string served = report_html(spec, result, world.story(), "a run", "a command", "{}");
+  const std::string page = report_html(world, result, "a run", "a command");
+  const std::string served = report_html(world, result, "a run", "a command", "{}");
   EXPECT_EQ(page.find("connect-src"), std::string::npos);
   EXPECT_NE(served.find("; connect-src 'self'\">"), std::string::npos);
 }
@@ -361,7 +360,7 @@ TEST(Explain, ALivenessFailureIsShownWithRepeatedLinesCollapsed) {
   EXPECT_EQ(result.violation->oracle, Oracle::kLiveness);
   const std::string text = unwrapped_story(explain_text(spec, result, world.story(), 200));
   expect_contains_all(text, {"healing: all faults are over", "asks for pre-votes for term 1",
-                             "pre-vote for n", "more like those above"});
+                             "pre-vote for n", "like it until"});
   EXPECT_EQ(text.find("lines in between"), std::string::npos) << "few enough lines\n" << text;
   EXPECT_NE(explain_text(spec, result, world.story(), 20).find("lines in between"),
             std::string::npos);

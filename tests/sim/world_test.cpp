@@ -401,8 +401,9 @@ TEST(Plan, OverridingParametersLeavesUnrelatedOnesUnchanged) {
 
 // ---- runs that prove nothing or do not end
 
-TEST(Vacuity, ARunWithoutClientsIsVacuous) {
-  const RunResult result = run(short_spec("params { workload { clients: 0 } }"));
+TEST(Vacuity, ARunWithoutClientsIsVacuousUnlessItIsWrittenDown) {
+  EXPECT_EQ(run(short_spec("params { workload { clients: 0 } }")).verdict, RunVerdict::kOk);
+  const RunResult result = run(swarm_spec(9, {"workload.clients=0", "faults.interval_ms=500"}));
   EXPECT_EQ(result.verdict, RunVerdict::kVacuous);
   EXPECT_EQ(result.reason, "the clients received too few answers to check");
 }

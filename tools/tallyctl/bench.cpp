@@ -17,6 +17,7 @@
 #include "core/counter/operations.h"
 #include "core/draw.h"
 #include "net/posix/posix_platform.h"
+#include "tools/tallyctl/new_file.h"
 
 namespace tally::tools {
 namespace {
@@ -354,6 +355,7 @@ int Bench::run() {
   });
   const NodeId leader = options_.spread ? kNoNode : find_leader();
   if (!options_.history.empty()) {
+    if (!may_replace(options_.history, R"({"client":)", "a history")) return kExitUsage;
     history_ = std::fopen(options_.history.c_str(), "we");
     if (history_ == nullptr) {
       fmt::print(stderr, "tallyctl: {}\n", errno_text(options_.history));

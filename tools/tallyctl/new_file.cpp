@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <fstream>
 #include <system_error>
 
 #include "net/posix/file_owner.h"
@@ -74,6 +75,19 @@ void NewFile::commit() {
   const int directory = open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   check(directory >= 0 && give_to_owner_of(directory, fd_) && fsync(directory) == 0);
   if (directory >= 0) close(directory);
+}
+
+bool may_replace(const std::string& path, std::string_view beginning, std::string_view kind) {
+  std::error_code ignored;  // writing the file finds the same error
+  if (!std::filesystem::is_regular_file(path, ignored) || path.starts_with("/dev/")) return true;
+  std::ifstream file(path, std::ios::binary);
+  std::string head(beginning.size(), '\0');
+  file.read(head.data(), std::ssize(head));
+  if (file.gcount() == 0 || head == beginning) return true;
+  fmt::print(stderr,
+             "tallyctl: this would replace {}, which is not {}; remove it, or give another file\n",
+             path, kind);
+  return false;
 }
 
 }  // namespace tally::tools

@@ -10,6 +10,10 @@
 
 namespace tally::tools {
 
+// Returns false, and says why, if `path` is a file that is neither empty nor begins with
+// `beginning`. `kind` is a text such as "a backup".
+bool may_replace(const std::string& path, std::string_view beginning, std::string_view kind);
+
 class NewFile final : public BackupOutput {
  public:
   // Only the owner can read the file. If `path` is a symbolic link, its target is replaced.

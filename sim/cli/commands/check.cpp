@@ -21,6 +21,7 @@
 #include "sim/cli/commands/threads.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/style.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/explain/layout.h"
 
 namespace tally::tools {
@@ -301,6 +302,9 @@ int read_and_judge(const CheckFlags& flags) {
 }  // namespace
 
 int check_command(const CheckFlags& flags) {
+  const int code =
+      flags.html.empty() ? kExitOk : check_named_file("--html", flags.html, FileKind::kPage);
+  if (code != kExitOk) return code;
   try {
     return read_and_judge(flags);
   } catch (const std::bad_alloc&) {

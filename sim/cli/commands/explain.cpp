@@ -56,7 +56,7 @@ int explain_command(const SubjectChoice& choice, const RunOptions& options, bool
   const std::string error = prepare(choice, options, loaded, spec);
   if (!error.empty()) return load_error(loaded, error);
   if (const int code = prepare_files(options, spec); code != kExitOk) return code;
-  spec.waits_for_recovery = spec.keeps_chronicle = true;
+  spec.waits_for_recovery = true;
   fmt::print(
       "{}", sim::wrapped(fmt::format("seed {}: ", spec.seed), run_title(options, loaded.scenario)));
   return run_in_this_process(spec, [&](const sim::World& world, const sim::RunResult& result,
@@ -114,13 +114,12 @@ int report_command(const SubjectChoice& choice, const RunOptions& options,
     if (!result.violation) sim::apply_expectations(loaded.scenario, result);
     const sim::Story& story = world.story();
     const std::string text =
-        format == "jsonl"    ? json_lines(spec, result, story)
-        : format == "chrome" ? chrome_trace(spec, result, story)
-        : format == "shiviz" ? shiviz_log(story)
-        : format == "mermaid"
-            ? mermaid_diagram(spec, result, story)
-            : report_html(spec, result, story, run_title(options, loaded.scenario),
-                          run_command_line(spec.seed, flags_of(choice, options)));
+        format == "jsonl"     ? json_lines(spec, result, story)
+        : format == "chrome"  ? chrome_trace(spec, result, story)
+        : format == "shiviz"  ? shiviz_log(story)
+        : format == "mermaid" ? mermaid_diagram(spec, result, story)
+                              : report_html(world, result, run_title(options, loaded.scenario),
+                                            run_command_line(spec.seed, flags_of(choice, options)));
     const bool is_beside_test = format == "html" && spec.subject.source.command;
     if (!write_text_file(out, is_beside_test ? sim::marked_page(text) : text))
       return kExitEnvironment;

@@ -131,13 +131,14 @@ class Debugger {
     const sim::RunSpec& spec = runs_[number].spec;
     const std::string replay = number == 0 ? replay_ : "";
     const auto draw = [&](Channel& parent) {
-      return run_in_this_process(
-          spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
-            if (number == 0 && !result.violation) sim::apply_expectations(scenario_, result);
-            parent.write(report_html(spec, result, world.story(), runs_[number].title, replay,
-                                     controls_json(number, result)));
-            return kExitOk;
-          });
+      return run_in_this_process(spec,
+                                 [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+                                   if (number == 0 && !result.violation)
+                                     sim::apply_expectations(scenario_, result);
+                                   parent.write(report_html(world, result, runs_[number].title,
+                                                            replay, controls_json(number, result)));
+                                   return kExitOk;
+                                 });
     };
     const std::optional<std::string> html = output_of_child(draw, kRunWallNsMax);
     if (!html) return text(500, "The run was stopped, because it took over a minute.");

@@ -49,7 +49,8 @@ std::string refusal(const Server& server, evhttp_request* request) {
   if (path.size() < server.root.size() ||
       std::inner_product(server.root.begin(), server.root.end(), path.begin(), 0, std::bit_or(),
                          std::bit_xor()) != 0) {
-    return "Open the address that the debugger has printed. It is new at every start.";
+    return "This address is from another start of the debugger, whose runs are gone. Open the "
+           "address that it has printed now.";
   }
   // Only a GET request may lack the header Origin, because browsers omit it when a page sends a GET
   // request to its own server.

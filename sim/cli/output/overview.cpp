@@ -13,6 +13,7 @@
 #include "sim/explain/explain.h"
 #include "sim/explain/lanes.h"
 #include "sim/explain/layout.h"
+#include "sim/explain/outages.h"
 #include "sim/explain/service.h"
 #include "sim/plan/plan.h"
 
@@ -64,7 +65,8 @@ std::string Overview::in_detail(bool is_whole) const {
 }
 
 std::string Overview::outcome() const {
-  std::string text = service_text(spec_, result_, chronicle_);
+  std::string text = result_.violation ? "" : outages_text(spec_, chronicle_);
+  text += service_text(spec_, result_, chronicle_);
   std::vector<std::string> frozen;
   for (const sim::Chronicle::Lane& lane : chronicle_.lanes) {
     if (lane.spans.back().standing == sim::Standing::kFrozen) frozen.push_back(lane.name);

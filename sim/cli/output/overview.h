@@ -26,7 +26,7 @@ class Overview {
   std::string on_one_screen(size_t other_line_count) const;
   // The lanes, and also the minor events: about two screens, unless `is_whole`.
   std::string in_detail(bool is_whole) const;
-  // What the clients got, and which nodes were frozen.
+  // The outages, what the clients got, and which nodes were frozen.
   std::string outcome() const;
 
  private:

@@ -345,14 +345,6 @@ std::string spec_of(const LoadedRun& loaded, uint64_t seed,
     fmt::print(stderr, "{}: warning: the parameter {} means nothing in this run\n", program_name(),
                path);
   }
-  const auto late = std::ranges::find_if(spec.operations, [&](const sim::ClientOperation& one) {
-    return one.at_us() > spec.params.duration_ms() * 1000;
-  });
-  if (late != spec.operations.end() && !loaded.capsule && !loaded.scenario.varied()) {
-    fmt::print(stderr,
-               "{}: warning: operation {} may never be sent, because duration_ms is only {}\n",
-               program_name(), late - spec.operations.begin() + 1, spec.params.duration_ms());
-  }
   if (spec.params.groups() > 1 && !sim::is_server_level(spec.params)) {
     fmt::print(stderr, "{}: warning: the node level simulates only the first of the {} groups\n",
                program_name(), spec.params.groups());

@@ -63,6 +63,14 @@ bool is_own_export(std::string_view head) {
                                 R"((?<time>\S+ ms) )", "sequenceDiagram\n    participant "});
 }
 
+// Clients that print their own history choose its format.
+bool is_history(std::string_view head) {
+  const std::string_view line = head.substr(0, head.find('\n'));
+  return line.starts_with(R"({"client":)") ||
+         (line.starts_with('{') &&
+          (line.find(R"("process")") != line.npos || line.find(":process") != line.npos));
+}
+
 // A simulator that is built with the library has its own name. That name, with the flags of the
 // sweep, also begins the class of each case.
 bool is_own_junit(std::string_view head) {
@@ -95,6 +103,8 @@ bool is_empty_or_of_kind(const std::string& path, FileKind kind) {
     case FileKind::kScenario:
       return is_own_story(*head) || is_own_capsule(*head) || holds_scenario(path);
     case FileKind::kExport: return is_own_export(*head);
+    case FileKind::kPlan: return head->starts_with(kPlanMark);
+    case FileKind::kHistory: return is_history(*head);
     case FileKind::kOwnJunit: return is_own_junit(*head);
     case FileKind::kAnyJunit:
       return head->find("<testsuite") != head->npos && trimmed(*head).starts_with('<');
@@ -110,6 +120,8 @@ std::string_view words_for(FileKind kind) {
     case FileKind::kStory: return "a scenario that Tally has written";
     case FileKind::kScenario: return "a scenario";
     case FileKind::kExport: return "a report that Tally has written";
+    case FileKind::kPlan: return "a plan that this flag has written";
+    case FileKind::kHistory: return "a history";
     case FileKind::kOwnJunit: return "a JUnit report that Tally has written";
     case FileKind::kAnyJunit: return "a JUnit report";
   }

@@ -16,9 +16,13 @@ enum class FileKind : uint8_t {
   kStory,     // a scenario that shrinking has written, or a capsule
   kScenario,  // any scenario, also a capsule or one that the user has written
   kExport,    // of `report`, in any format
+  kPlan,      // of --emit-plan
+  kHistory,
   kOwnJunit,
   kAnyJunit,  // also from another program
 };
+
+inline constexpr std::string_view kPlanMark = "# Written by --emit-plan, which may replace it.\n";
 
 // The following functions print the reason to stderr if they return false.
 

@@ -23,6 +23,7 @@
 #include "sim/cli/runner/crash_reports.h"
 #include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/load.h"
+#include "sim/cli/runner/own_files.h"
 #include "sim/cli/runner/seeds.h"
 #include "sim/cli/runner/supervisor.h"
 #include "sim/explain/layout.h"
@@ -189,7 +190,7 @@ bool write_plan(const std::string& path, RunSpec spec, const sim::Scenario& from
           : fmt::format("The run of seed {}, with its random parameters and faults written out.",
                         spec.seed));
   *scenario.mutable_expect() = from.expect();
-  return write_text_file(path, sim::scenario_text(scenario));
+  return write_text_file(path, std::string(kPlanMark) + sim::scenario_text(scenario));
 }
 
 // A variation may not do what its scenario says.
@@ -223,6 +224,14 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
     if (node <= static_cast<uint64_t>(spec.params.nodes())) continue;
     return usage_error(fmt::format("--node {}: this run has only {}", node,
                                    counted(static_cast<uint64_t>(spec.params.nodes()), "node")));
+  }
+  for (const auto& [flag, path, kind] :
+       {std::tuple("--history", options.history, FileKind::kHistory),
+        {"--emit-plan", options.emit_plan, FileKind::kPlan}}) {
+    if (path.empty()) continue;
+    if (std::error_code ignored; std::filesystem::equivalent(path, options.scenario, ignored))
+      return usage_error(fmt::format("{} would replace {}, which is the input", flag, path));
+    if (const int code = check_named_file(flag, path, kind); code != kExitOk) return code;
   }
   spec.traces_calls = options.traces_calls;
   spec.takes_stacks = spec.keeps_chronicle = !options.json;

@@ -60,7 +60,8 @@ class Sweep {
   explicit Sweep(SweepOptions options) : options_(std::move(options)) {}
 
   int run() {
-    record_.parts.push_back({flags_, options_.first_seed, options_.last_seed, ""});
+    record_.parts.push_back(
+        {flags_, current_folder(), options_.first_seed, options_.last_seed, ""});
     for (const std::string& text : options_.subject.known_failures) record_.known[text];
     struct sigaction action {};
     action.sa_handler = on_interrupt;
@@ -360,6 +361,7 @@ class Sweep {
     const Json whole = Json::array({options_.whole_first_seed, options_.whole_last_seed});
     const Json swept =
         Json::object({{"flags", flags_},
+                      {"folder", current_folder()},
                       {"range", Json::array({options_.first_seed, options_.last_seed})},
                       {"shard", options_.shard.empty()
                                     ? Json()

@@ -25,8 +25,10 @@ class CheckerNotes {
                                                                     : sim::CheckerState::kFailed);
     }
     for (const sim::Expect& expect : options_.scenario.expect()) {
-      if (result_.is_ok() && sim::oracle_named(expect.violation()))
-        record_.raise_checker(expect.violation(), sim::CheckerState::kKnown);
+      if (!result_.is_ok() || !sim::oracle_named(expect.violation())) continue;
+      record_.raise_checker(expect.violation(), sim::CheckerState::kKnown);
+      record_.raise_checker(name_of(kExpectation), sim::CheckerState::kPassed);
+      has_passed_ = false;  // the expected violation has ended the run
     }
     if (options_.scenario.expect_size() > 0) note({kExpectation});
     if (const auto* chosen = dynamic_cast<const sim::ChosenOracles*>(subject_.planner.get()))
@@ -84,9 +86,9 @@ class CheckerNotes {
 
   void note(const std::vector<sim::Oracle>& oracles, bool is_exercised = true) {
     using sim::CheckerState;
-    const CheckerState state = !is_exercised     ? CheckerState::kNeverExercised
-                               : result_.is_ok() ? CheckerState::kPassed
-                                                 : CheckerState::kInconclusive;
+    const CheckerState state = !is_exercised ? CheckerState::kNeverExercised
+                               : has_passed_ ? CheckerState::kPassed
+                                             : CheckerState::kInconclusive;
     for (const sim::Oracle oracle : oracles) record_.raise_checker(name_of(oracle), state);
   }
 
@@ -94,6 +96,7 @@ class CheckerNotes {
   const sim::Subject& subject_;
   const sim::RunResult& result_;
   sim::SweepRecord& record_;
+  bool has_passed_ = result_.is_ok();
 };
 
 }  // namespace

@@ -50,13 +50,17 @@ bool write_page_file(const fs::path& out, const sim::SweepRecord& record,
                             .has_passed = verdict.exit_code == kExitOk,
                             .has_violation = verdict.exit_code == kExitViolation,
                             .shortfalls = verdict.shortfalls};
+  const bool has_swept_here = std::ranges::all_of(
+      record.parts, [here = current_folder()](const auto& part) { return part.folder == here; });
   for (const FailureKind& runs : kinds_of(record)) {
     const sim::FailedRun& run = shown_run(record, runs);
     sim::ShownFailure& shown = facts.failures.emplace_back(sim::ShownFailure{runs, &run});
     if (facts.failures.size() > sim::kFailureCardsMax) continue;
     std::error_code ignored;
-    if (const std::string capsule = saved_capsule(run); fs::is_regular_file(capsule, ignored))
+    if (std::string capsule = saved_capsule(run); fs::is_regular_file(capsule, ignored)) {
+      if (!has_swept_here) capsule = fs::absolute(capsule, ignored);
       shown.replay_capsule = program_name() + " replay " + shell_word(capsule);
+    }
     const auto told = record.stories.find(run.kind);
     if (told == record.stories.end()) continue;
     if (!fetch_timeline(runs, told->second, out.parent_path())) return false;
@@ -113,6 +117,11 @@ bool write_shard_page(const SweepOptions& options, sim::SweepRecord& record) {
 
 std::string page_path(const std::string& directory) { return fs::path(directory) / "index.html"; }
 
+std::string current_folder() {
+  std::error_code ignored;
+  return fs::current_path(ignored);
+}
+
 bool remove_page(const std::string& directory) {
   if (directory.empty()) return true;
   if (!may_take_name(page_path(directory), FileKind::kPage)) return false;
@@ -132,6 +141,7 @@ bool write_sweep_page(const SweepOptions& options, sim::SweepRecord record,
   if (!may_take_name(page_path(options.out_directory), FileKind::kPage)) return false;
   sim::SweepRecord::Part part{
       .flags = run_flags(options.choice, options.scenario_name, options.assignments),
+      .folder = current_folder(),
       .first_seed = options.first_seed,
       .last_seed = options.last_seed,
       .file = results_path(options),

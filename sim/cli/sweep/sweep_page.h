@@ -11,6 +11,8 @@
 namespace tally::tools {
 
 std::string page_path(const std::string& directory);
+// Empty if the current folder was deleted.
+std::string current_folder();
 // Call this first, so that a command which ends early leaves no page of an earlier sweep.
 // Does nothing if `directory` is empty. Returns false if the page is the user's own.
 bool remove_page(const std::string& directory);

@@ -200,8 +200,7 @@ class StoryTeller {
     const std::string title =
         fmt::format("seed {}{}: {}", run_.seed, caption.is_shrunken ? ", shrunk" : "",
                     sim::failure_name(fingerprint(result)));
-    const std::string page =
-        report_html(world.spec(), result, world.story(), title, caption.command);
+    const std::string page = report_html(world, result, title, caption.command);
     if (!write_text_file(draft_path(), sim::marked_page(page))) unlink(draft_path().c_str());
   }
 

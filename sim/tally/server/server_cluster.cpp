@@ -73,7 +73,8 @@ class ServerCluster final : public TallyCluster, private ServerHostOwner {
   ClientConnections* connect_clients(SimClients& clients) override {
     if (narrator_of(env_.network) != nullptr) trace_.emplace(env_);
     clients_.emplace(env_, clients, hosts_, oracles_, ports_, trace_ ? &*trace_ : nullptr);
-    administrator_ = std::make_unique<Administrator>(clients_->own_machine(), hosts_);
+    administrator_ =
+        std::make_unique<Administrator>(clients_->own_machine(), hosts_, run_.narrator);
     monitor_.emplace(clients_->own_machine(), hosts_);
     careless_client_.emplace(clients_->own_machine());
     quota_client_.emplace(clients_->own_machine(), hosts_, oracles_);

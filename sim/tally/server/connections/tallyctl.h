@@ -39,6 +39,10 @@ class Tallyctl {
   // What the command has printed on both of its outputs.
   const std::string& said() const { return said_; }
   std::string first_line() const { return said_.substr(0, said_.find('\n')); }
+  std::string last_line() const {
+    const std::string text = said_.substr(0, said_.find_last_not_of('\n') + 1);
+    return text.substr(text.rfind('\n') + 1);
+  }
 
  private:
   SimPlatform::Config platform_config(uint64_t process);

@@ -24,8 +24,9 @@ constexpr size_t kCommandCountMax = 3;
 
 }  // namespace
 
-Administrator::Administrator(ClientMachine& machine, const RaftHosts& hosts)
+Administrator::Administrator(ClientMachine& machine, const RaftHosts& hosts, Narrator& narrator)
     : machine_(machine),
+      narrator_(narrator),
       hosts_(hosts),
       tcp_(*machine.env().tcp),
       peers_(peers_of(machine.env().params, machine.env().params.nodes())),
@@ -36,6 +37,11 @@ void Administrator::on_wake() {
   for (const auto& [words, job] : commands_) {
     job.process->on_wake();
     check(words, job);
+    Chronicle* chronicle = narrator_.chronicle();
+    if (chronicle == nullptr || !job.process->is_done() || job.process->has_succeeded()) continue;
+    chronicle->record_line(machine_.env().queue.now(), {Who::kOperator},
+                           fmt::format("'tallyctl {}' fails: {}", words, job.process->last_line()),
+                           Chronicle::Line::kRefusal);
   }
   std::erase_if(commands_, [](const auto& each) { return each.second.process->is_done(); });
   if (!mistake_) return;

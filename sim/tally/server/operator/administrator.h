@@ -16,12 +16,13 @@
 #include "sim/tally/server/hosts/server_host.h"
 #include "sim/tally/server/operator/goals.h"
 #include "sim/tally/server/operator/outsider.h"
+#include "sim/world/narrator.h"
 
 namespace tally::sim {
 
 class Administrator final {
  public:
-  Administrator(ClientMachine& machine, const RaftHosts& hosts);
+  Administrator(ClientMachine& machine, const RaftHosts& hosts, Narrator& narrator);
 
   void on_wake();
   void on_node_step(size_t group, const Node& node);
@@ -71,6 +72,7 @@ class Administrator final {
   void check(Mistake& mistake);
 
   ClientMachine& machine_;
+  Narrator& narrator_;
   const RaftHosts& hosts_;
   SimTcp& tcp_;
   std::vector<PeerAddress> peers_;       // where each host is now
