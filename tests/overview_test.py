@@ -98,6 +98,35 @@ class Overview(unittest.TestCase):
         self.assertLess(detailed, whole)
         self.assertNotRegex(texts[2], r"\(\+\d+ more|minor event|other fault")
 
+    def test_an_outage_is_told_with_its_fault_and_its_end(self):
+        text = " ".join(self.scenario(
+            "params { duration_ms: 3000 } "
+            "fault { kind: PAUSE trigger { at_ms: 700 } target { role: FOLLOWER } duration_ms: 5 } "
+            "fault { kind: PAUSE trigger { at_ms: 1500 } target { role: LEADER } duration_ms: 999 }"
+        ).split())
+        self.assertRegex(text, r"outage: \w+ wait for [^;]*with the fault of 1500 ms \(pause n\d "
+                               r"for 999 ms\); answered at \d+ ms, after n\d is elected in term 2")
+
+    def test_no_fold_hides_a_leader(self):
+        for seed in 48213, 31337, 7731:
+            elected = re.findall(r"(\d+)\.\d+ ms  (n\d) .*elected leader of",
+                                 self.output(f"run {seed} --trace text"))
+            text = " ".join(self.output(f"run {seed}").split())
+            self.assertTrue(elected)
+            for time, node in elected:
+                self.assertRegex(text, f" {time} ms {node}: leads|{node} at {time} ms")
+
+    def test_a_disk_fails_before_its_node_stops(self):
+        text = self.scenario("params { duration_ms: 1500 } fault { kind: SYNC_ERROR trigger { "
+                             "at_ms: 900 } target { node: 1 } duration_ms: 300 }", "explain")
+        self.assertRegex(text, r"(?m)^ *(\d+) ms  n1: a call to its disk fails\n *\1 ms  n1: stops")
+
+    def test_the_marks_are_at_the_entries_that_the_verdict_names(self):
+        text = " ".join(self.output("explain failure.txtpb", 1).split())
+        old, new = re.search(r"commit index (\d+), but .*? committed entry (\d+)", text).groups()
+        self.assertRegex(text, rf"committed up to {new};[^>]*<- contradicted later")
+        self.assertRegex(text, rf"its state after entry {old} <- wrong answer")
+
     def test_a_frozen_node_is_named_also_beside_a_trace(self):
         for command in "run", "explain", "run --grep nothing":
             self.assertIn("\nfrozen: n2 ", self.scenario("healed: [1, 3]", command))

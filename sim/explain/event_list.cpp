@@ -13,6 +13,9 @@
 namespace tally::sim {
 namespace {
 
+// So many leaders get a line of their own, whatever else has happened.
+constexpr int64_t kLeaderLineCount = 6;
+
 // The positions of the events of each kind, oldest first.
 using EventKinds = std::map<std::pair<MainEvent::Source, int>, std::vector<size_t>>;
 
@@ -39,7 +42,8 @@ std::vector<size_t> by_merit(const std::vector<MainEvent>& events, const EventKi
       int64_t rank = events[position].rank + repeat_count++ * events[position].repeat_cost;
       if (!events[position].brief.empty()) {
         // Its fold needs a line to stand in, and is the last resort.
-        rank = repeat_count == 1 ? rank::kEssential : std::min<int64_t>(rank, rank::kConsequence);
+        rank = repeat_count <= kLeaderLineCount ? rank::kEssential
+                                                : std::min<int64_t>(rank, rank::kConsequence);
       }
       if (rank <= style.rank_max) ranked.emplace_back(rank, position);
     }

@@ -60,9 +60,10 @@ class OutageTeller {
 
   std::string text() const {
     const bool has_gaps = outage_.end - outage_.begin > outage_.length + ms(1);
+    const std::string whole = has_gaps ? " of the " + span_text(outage_.end - outage_.begin) : "";
     return fmt::format("{} wait for {}{} from {} ms, {}; {}",
-                       outage_.is_of_reads ? "reads" : "writes", span_text(outage_.length),
-                       has_gaps ? " in all" : "", ms_of(outage_.begin), beginning(), ending());
+                       outage_.is_of_reads ? "reads" : "writes", span_text(outage_.length), whole,
+                       ms_of(outage_.begin), beginning(), ending());
   }
 
  private:
@@ -94,8 +95,9 @@ class OutageTeller {
   std::string beginning() const {
     std::string text = "before the first election";
     if (leader_) {
-      text = fmt::format("{} n{} {}", leader_->end <= outage_.begin ? "after" : "while",
-                         leader_->host + 1, leader_->end <= outage_.begin ? "has led" : "leads");
+      text = leader_->end <= outage_.begin ? fmt::format("after n{} has led until {} ms",
+                                                         leader_->host + 1, ms_of(leader_->end))
+                                           : fmt::format("while n{} leads", leader_->host + 1);
     }
     if (leader_ && leader_->ends_frozen && leader_->end <= outage_.end) {
       text += fmt::format(", which is frozen at {} ms", ms_of(leader_->end));
@@ -103,10 +105,22 @@ class OutageTeller {
     }
     if (hits_.empty()) return text + ", without a fault";
     const Chronicle::Hit& first = *hits_.front();
-    text += fmt::format(", {} the fault of {} ms ({})", is_early(first) ? "with" : "later with",
-                        ms_of(first.moment.at),
-                        fault_action_text(first.fault, chronicle_.node_names()));
-    return hits_.size() == 1 ? text : text + " and " + counted(hits_.size() - 1, "other");
+    text += fmt::format(", {} the fault of {}", is_early(first) ? "with" : "later with",
+                        name_of(first));
+    size_t other_count = hits_.size() - 1;
+    const auto deposing = std::ranges::find_if(hits_, [&](const Chronicle::Hit* hit) {
+      return leader_ && hit->moment.at == leader_->end;
+    });
+    if (deposing != hits_.end() && (*deposing)->moment.at > first.moment.at) {
+      text += ", then that of " + name_of(**deposing);
+      --other_count;
+    }
+    return other_count == 0 ? text : text + " and " + counted(other_count, "other");
+  }
+
+  std::string name_of(const Chronicle::Hit& hit) const {
+    return fmt::format("{} ms ({})", ms_of(hit.moment.at),
+                       fault_action_text(hit.fault, chronicle_.node_names()));
   }
 
   std::string ending() const {

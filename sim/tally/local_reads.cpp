@@ -79,8 +79,11 @@ std::optional<Envelope> LocalReads::begin_read(uint32_t host) {
                                          ", which may be stale"};
     messages->narrator().write_line(
         {queue_.now(), Who::client(client_of_lane(reader.id.lane)),
-         fmt::format("asks n{} within its process: {}{}", host + 1, query_text(reader),
-                     kPromises[static_cast<size_t>(reader.read_kind)])});
+         fmt::format("asks n{} within its process: {}{}{}", host + 1, query_text(reader),
+                     kPromises[static_cast<size_t>(reader.read_kind)],
+                     reader.read_kind == ReadKind::kToken
+                         ? fmt::format(" for entry {}", reader.token.index.value())
+                         : "")});
   }
   ClientRequest request;
   request.request_id = reader.id.sequence;

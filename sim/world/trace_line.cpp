@@ -38,7 +38,8 @@ std::string TraceLine::effects_text() const {
 
 std::string TraceLine::text() const {
   switch (kind) {
-    case kStep: return words + " -> " + effects_text();
+    case kStep:
+      return effects.empty() && mark != Mark::kNone ? words : words + " -> " + effects_text();
     case kLog: return "| " + words;
     case kCommit: return fmt::format("commits {}: {}", entry_text(), words);
     case kOmission: return fmt::format("... {} lines in between", count);

@@ -257,7 +257,8 @@ void World::dispatch_to_host(const Event& event) {
       stepped = host.on_sockets_ready();
       break;
     default:
-      if (narrator_.is_enabled()) narrator_.add_cause(host, "a disk call completed");
+      if (narrator_.is_enabled())
+        narrator_.add_cause(host, std::as_const(host).disk().completion_text(event.a));
       stepped = host.on_disk(event.a);
       break;
   }

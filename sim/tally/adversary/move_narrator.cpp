@@ -234,12 +234,19 @@ Outline outline_of_moves(const RunResult& result, const Story& story, size_t lin
   const uint64_t last = lines.back().event;
   const auto healing = std::ranges::find(lines, Who{Who::kPhase}, &TraceLine::who);
   const bool is_stuck = result.violates(Oracle::kLiveness) || result.violates(Oracle::kConvergence);
-  const uint64_t end = is_stuck ? std::min(last, healing->event + kHealingStepCount) : last;
+  const uint64_t healed = healing == lines.end() ? 0 : healing->event;
+  const uint64_t end = is_stuck ? std::min(last, healed + kHealingStepCount) : last;
+  const auto failing = std::ranges::find(lines, last, &TraceLine::event);
+  if (result.violation && !is_stuck) failing->mark = TraceLine::Mark::kViolation;
   const uint64_t first = end - std::min<uint64_t>(end, line_count_max);
-  Outline outline{{}, first == 0 && end == last ? "all steps:\n" : "the last steps:\n"};
+  Outline outline{{},
+                  first == 0 && end == last ? "all steps:\n"
+                  : is_stuck                ? "the beginning of the recovery, and its end:\n"
+                                            : "the last steps:\n"};
   for (TraceLine& line : lines) {
     if (line.kind == TraceLine::kAside && line.event != last) continue;
-    if (line.event == last || (line.event > first && line.event <= end)) {
+    if (line.event == last || line.who.kind == Who::kPhase ||
+        (line.event > first && line.event <= end)) {
       outline.lines.push_back(std::move(line));
       continue;
     }

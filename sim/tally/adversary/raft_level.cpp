@@ -120,7 +120,7 @@ Subject raft_level_subject() {
   declare(subject,
           {"nodes", "spares", "event_count_max", "raft.heartbeat_ms", "raft.append_entries",
            "raft.append_bytes", "raft.inflight_appends", "raft.deferral_us", "raft.lease_ms",
-           "raft.snapshot_piece_bytes", "network.latency_us_max"});
+           "raft.snapshot_bytes", "raft.snapshot_piece_bytes", "network.latency_us_max"});
   for (size_t number = 0; number < static_cast<size_t>(NoteKind::snapshot_unreadable); ++number) {
     using enum NoteKind;
     const auto note = static_cast<NoteKind>(number);

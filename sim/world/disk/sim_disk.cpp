@@ -449,6 +449,21 @@ void SimDisk::set_stalled(bool stalled) {
   }
 }
 
+std::string SimDisk::completion_text(uint64_t op_id) const {
+  constexpr const char* kVerbs[] = {"written to", "truncated", "synced", "created",
+                                    "renamed",    "removed",   "synced", "read"};
+  static_assert(std::size(kVerbs) == static_cast<size_t>(DiskCall::kRead) + 1);
+  const auto slot = static_cast<uint32_t>(op_id & kSlotMask);
+  if (slot >= ops_.size() || ops_[slot].id != op_id) return "a disk call completed";
+  const Op& op = ops_[slot];
+  if (op.status != DiskStatus::kOk) return "a disk call has failed";
+  const std::string_view name = op.file != kNone ? std::string_view(files_[op.file].name)
+                                : op.call == DiskCall::kSyncDirectory
+                                    ? std::string_view("the directory")
+                                    : name_changes_[completed_name_change_count()].name;
+  return fmt::format("its disk has {} {}", kVerbs[static_cast<size_t>(op.call)], name);
+}
+
 void SimDisk::complete(uint64_t op_id) {
   const uint32_t slot = static_cast<uint32_t>(op_id & kSlotMask);
   if (frozen_ || slot >= ops_.size() || ops_[slot].id != op_id) return;

@@ -292,6 +292,8 @@ class SimDisk final : public Disk {
   // Completes a disk call at its scheduled time. Does nothing if the call no longer exists, because
   // the node was killed or the host has crashed since then.
   void complete(uint64_t op_id);
+  // Says what complete() would report, as in "its disk has synced NODE".
+  std::string completion_text(uint64_t op_id) const;
   // The simulator cannot stop a node in the middle of a function, so the node's code runs on
   // briefly after a simulated crash. That code must not change the disk. So a frozen disk ignores
   // calls and reports no results, until the node is destroyed.
