@@ -117,7 +117,7 @@ class Overview(unittest.TestCase):
                 self.assertRegex(text, f" {time} ms {node}: leads|{node} at {time} ms")
 
     def test_a_disk_fails_before_its_node_stops(self):
-        text = self.scenario("params { duration_ms: 1500 } fault { kind: SYNC_ERROR trigger { "
+        text = self.scenario("params { duration_ms: 1500 } fault { kind: SYNC_FAILS trigger { "
                              "at_ms: 900 } target { node: 1 } duration_ms: 300 }", "explain")
         self.assertRegex(text, r"(?m)^ *(\d+) ms  n1: a call to its disk fails\n *\1 ms  n1: stops")
 

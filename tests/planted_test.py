@@ -61,6 +61,10 @@ class Planted(unittest.TestCase):
         shrunk = self.shell(self.offered("next", run) + " --for 2s", 0)
         self.assertIn(CAUGHT, self.shell(self.offered("next", shrunk), 1))
         self.assertIn("PASSED", self.shell("./dev explain figure-8", 0))
+        (story,) = self.home.glob("**/*.txtpb")
+        story.write_text(re.sub(r"(?ms)^expect \{.*", "", story.read_text()))
+        self.assertNotIn("warning", self.shell(f"./dev sim --scenario '{story}'", 0))
+        self.assertIn(CAUGHT, self.shell(f"./dev sim --scenario '{story}' --bug {BUG}", 1))
 
     def test_a_wrong_name_or_verb_is_refused_before_any_build(self):
         for words, error in (("sim --bug comit-prior-term", f"near ones: {BUG}"),

@@ -405,8 +405,9 @@ std::string warnings_text(const net::Status& status) {
   }
   if (status.slow_commits() > 0) {
     text += fmt::format(
-        "node {}: slow commits: clients have lately waited {} ms for one. Check the links between "
-        "this leader and the others for lost packets, or let another node lead\n",
+        "node {}: slow commits: one has lately taken {} ms, and clients may wait for several. "
+        "Check "
+        "the leader's links for lost packets, or let another node lead\n",
         status.id(), status.slow_commit_ms());
   }
   if (!status.obstacle().empty()) {

@@ -169,10 +169,21 @@ void HttpServer::stop() {
   for (auto next = clients_.begin(); next != clients_.end();) (next++)->second->stop();
 }
 
-// Closes a connection for the sake of a new one. Returns false if that would cost an answer.
-bool HttpServer::make_room() {
+std::map<Origin, size_t> HttpServer::counts_by_origin() const {
   std::map<Origin, size_t> counts;
   for (const auto& [id, client] : clients_) ++counts[client->origin()];
+  return counts;
+}
+
+size_t HttpServer::largest_share() const {
+  size_t most = 0;
+  for (const auto& [origin, count] : counts_by_origin()) most = std::max(most, count);
+  return most;
+}
+
+// Closes a connection for the sake of a new one. Returns false if that would cost an answer.
+bool HttpServer::make_room() {
+  const std::map<Origin, size_t> counts = counts_by_origin();
   const auto most =
       std::max_element(counts.begin(), counts.end(),
                        [](const auto& a, const auto& b) { return a.second < b.second; });
@@ -189,11 +200,15 @@ bool HttpServer::make_room() {
 }
 
 void HttpServer::accept(std::unique_ptr<Socket> socket) {
-  if (clients_.size() >= config_.connection_count_max && !make_room()) {
+  const size_t share_max = config_.address_connection_count_max;
+  const bool has_its_share =
+      share_max > 0 && counts_by_origin()[socket->remote_address().origin()] >= share_max;
+  if (has_its_share || (clients_.size() >= config_.connection_count_max && !make_room())) {
     // A handshake for every refusal would cost what the limit saves.
     if (config_.credentials != nullptr) return;
-    const HttpResponse refusal =
-        http_error(503, "too many requests are under way. Nothing was changed, so try again");
+    const HttpResponse refusal = http_error(
+        503, has_its_share ? "this address has too many connections. Nothing was changed"
+                           : "too many requests are under way. Nothing was changed, so try again");
     socket->send(encode_response(refusal, {}, unix_time(platform_)));
     return;
   }

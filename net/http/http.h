@@ -22,6 +22,7 @@ struct HttpConfig {
   // new client. It picks the IP address with the most connections, and from these the connection
   // that has been idle longest. If all of these wait for answers, the new client is refused.
   size_t connection_count_max = 64;
+  size_t address_connection_count_max = 0;  // 0: no limit
   // This node's TLS certificate, or null for a server without TLS. The object must outlive the
   // server. If it is set, clients must use TLS and show their own certificate, unless
   // `allows_plain` is true.
@@ -54,10 +55,13 @@ class HttpServer {
   void stop();
   size_t connection_count() const { return clients_.size(); }
   size_t connection_count_max() const { return config_.connection_count_max; }
+  // The most connections that one address has.
+  size_t largest_share() const;
   bool has_connections() const { return !clients_.empty(); }
 
  private:
   class Client;
+  std::map<Origin, size_t> counts_by_origin() const;
   bool make_room();
   void accept(std::unique_ptr<Socket> socket);
 

@@ -31,6 +31,9 @@ void RedisConnections::adopt(std::unique_ptr<Socket> socket) {
   const ClientSlots::Room room = slots_.find_room(origin);
   if (!room.found) {
     ++parts_.counts.refused_connections;
+    parts_.owner.on_redis_event(
+        fmt::format("redis client refused address={} error=\"too many connections\"",
+                    socket->remote_address().text()));
     if (parts_.config.credentials == nullptr)
       socket->send("-ERR max number of clients reached\r\n");
     return;

@@ -40,6 +40,7 @@ std::string FrontEnds::start_records(const ListenAddress& address,
                                      RecordsServer::SeemsToCreate seems_to_create) {
   const HttpConfig http = {
       .connection_count_max = std::min(options_.connection_count_max, kHttpConnectionsMax),
+      .address_connection_count_max = options_.address_connection_count_max,
       .credentials = port_.config().credentials,
       .allows_plain = options_.insecure,
       .loopback_address = address.candidates.front().is_loopback() ? address.text : "",

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -43,10 +44,12 @@ struct LimitWarnings {
     if (!node.raft().is_leader()) return;
     add(state.stored_reply_bytes(), options.stored_reply_bytes_max, "bytes of replies are stored",
         "--stored-reply-bytes-max");
-    if (is_near(state.key_count(), options.origin_key_count_max)) {
-      add(state.largest_key_share(), options.origin_key_count_max, "keys belong to one address",
-          "--keys-per-address-max");
-    }
+    // An address gets at most half of the room that the others leave (Keys::has_room_for()).
+    const uint64_t held = state.largest_key_share();
+    const uint64_t usable = usable_keys(options.key_count_max);
+    const uint64_t room = held + usable - std::min<uint64_t>(usable, state.key_count());
+    add(held, std::min(options.origin_key_count_max, (room + 1) / 2), "keys belong to one address",
+        "--keys-per-address-max, and half of what others leave of --keys-max");
     if (group.name() == status.group()) return;
     add(group.record_count(), options.record_count_max, group.machine().name() + " exist",
         "--counters-max");
@@ -71,6 +74,9 @@ void add_near_limits(const ServerOptions& options, const Port& port,
     if (const RecordsServer* records = group->front_ends().records()) {
       of_ports.add(records->http().connection_count(), records->http().connection_count_max(),
                    "connections to the HTTP port are open", "--connections-max, but at most 1,000");
+      of_ports.add(records->http().largest_share(), options.address_connection_count_max,
+                   "connections to the HTTP port come from one address",
+                   "--connections-per-address-max");
     }
   }
   for (const auto& group : groups) {

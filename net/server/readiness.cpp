@@ -43,10 +43,13 @@ void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {
 }
 
 void Readiness::watch_commits(const Raft& raft, Time now) {
-  leading_since_ = raft.is_leader() ? std::min(leading_since_, now) : kNever;
-  if (!raft.is_leader()) slow_commits_ = {};
+  const std::pair leadership(raft.leader(), raft.term());
+  if (std::exchange(leadership_, leadership) != leadership) {
+    led_since_ = now;
+    slow_commits_ = {};
+  }
   // A slow disk has a warning of its own.
-  const Time since = std::max(commit_awaited_since_, leading_since_);
+  const Time since = std::max(commit_awaited_since_, led_since_);
   if (commit_index_ != raft.commit_index() &&
       since <= now - std::max(kSlowCommitMin, Patience::kFactor * raft.disk_time())) {
     slow_commits_ = {slow_commits_[1], SlowCommit{now, now - since}};

@@ -4,6 +4,7 @@
 #include <array>
 #include <map>
 #include <string>
+#include <utility>
 
 #include "core/node/node.h"
 #include "net/tcp/net.pb.h"
@@ -41,12 +42,14 @@ class Readiness {
   // Since when this node or its leader has had entries after `commit_index_`, whoever has led.
   LogIndex commit_index_;
   Time commit_awaited_since_ = kNever;
-  // Since when this node leads, and its last two slow commits since then, the older one first.
+  // Since when this node has known its leader, and the last two slow commits since then, the older
+  // one first.
   struct SlowCommit {
     Time at = Time::min();
     Duration time = {};
   };
-  Time leading_since_ = kNever;
+  std::pair<NodeId, Term> leadership_;
+  Time led_since_;
   std::array<SlowCommit, 2> slow_commits_{};
   uint64_t write_count_ = 0;
   uint64_t durable_write_count_ = 0;

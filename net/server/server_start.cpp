@@ -147,10 +147,13 @@ std::string Server::check_loopback_names() {
     const std::string text = fmt::format(
         "{0}: on this computer, {1} means the loopback address {2} (see /etc/hosts), so {3} cannot "
         "connect. To listen on all addresses, write {4}: \"0.0.0.0:{5}\" in the configuration "
-        "file, or give {6} 0.0.0.0:{5}",
+        "file, or give {6} 0.0.0.0:{5}{7}",
         port->flag, port->address.text, address.host(),
         is_cut_off ? "the node at " + remote->address.text : "other computers", name, address.port,
-        flag);
+        flag,
+        port == &redis_port_ && options_.redis_advertise.empty()
+            ? fmt::format(". Then also set redis_advertise to \"{}\"", port->address.text)
+            : "");
     if (is_cut_off) return text;
     log("warning", text);
   }

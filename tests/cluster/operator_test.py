@@ -79,7 +79,7 @@ def test_status_warns_at_four_fifths_of_a_limit():
     web = free_ports(1)[0]
     cluster.flags = [*FAST, "--groups", "counter=counters,metadata=records", "--http-listen",
                      f"127.0.0.1:{web}", "--connections-max", "20", "--counters-max", "5",
-                     "--connections-per-address-max", "20", "--keys-per-address-max", "5"]
+                     "--connections-per-address-max", "20", "--keys-max", "20"]
     with cluster, contextlib.ExitStack() as stack:
         wait_for(lambda: cluster.ctl("status", code=None).returncode == 0, "both leaders")
         for port, name in (cluster.redis_ports[1], "Redis"), (web, "HTTP"):
@@ -91,9 +91,15 @@ def test_status_warns_at_four_fifths_of_a_limit():
                      in cluster.ctl("status").stdout, name)
         for number in range(4):
             cluster.ctl("--group", "metadata", "put", "hosts", f"h{number}", "a=b")
+        for number in range(8):
+            cluster.ctl("inc", "hits", "--once", f"key{number}")
         said = cluster.ctl("status").stdout
-        for words in "Redis port come from one address", "group 'metadata': 4 of 5 records exist":
+        for words in ("Redis port come from one address", "HTTP port come from one address",
+                      "group 'metadata': 4 of 5 records exist", "8 of 10 keys belong to one"):
             expect(words in said, f"{words}: {said}")
+        *_, last = [stack.enter_context(socket.create_connection(("127.0.0.1", web), 20))
+                    for _ in range(5)]
+        expect(b"this address has too many" in last.recv(999), "the 21st connection")
 
 
 def test_status_fails_while_commits_take_seconds():
@@ -137,13 +143,17 @@ def test_a_put_says_whether_it_has_created_its_record():
 
 
 def test_a_full_port_with_tls_sends_no_plain_text():
-    with certificates() as home, Cluster(BIN, nodes=1, tls=home, redis=True,
-                                         flags=(*FAST, "--connections-max", "2")) as cluster:
-        cluster.wait_leader()
-        address = "127.0.0.1", cluster.redis_ports[1]
-        with socket.create_connection(address), socket.create_connection(address), \
-                socket.create_connection(address, 20) as third:
-            expect(third.recv(99) == b"", "plain text")
+    with certificates() as home:
+        cluster = Cluster(BIN, nodes=1, tls=home, redis=True)
+        web = free_ports(1)[0]
+        cluster.flags = [*FAST, "--groups", "counter=counters,metadata=records", "--http-listen",
+                         f"127.0.0.1:{web}", "--connections-per-address-max", "2"]
+        with cluster:
+            cluster.wait_leader()
+            for address in ("127.0.0.1", cluster.redis_ports[1]), ("127.0.0.1", web):
+                with socket.create_connection(address), socket.create_connection(address), \
+                        socket.create_connection(address, 20) as third:
+                    expect(third.recv(99) == b"", f"plain text at {address}")
 
 
 def test_the_text_of_a_client_stays_one_value_in_the_log():
