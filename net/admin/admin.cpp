@@ -403,7 +403,7 @@ std::string warnings_text(const net::Status& status) {
     text += fmt::format("node {}: {}. Clients are refused at the limit\n", status.id(),
                         printable(usage));
   }
-  if (status.slow_commits() > 0) {
+  if (status.slow_commit_ms() > 0) {
     text += fmt::format(
         "node {}: slow commits: one has lately taken {} ms, and clients may wait for several. "
         "Check "

@@ -120,10 +120,9 @@ GroupHealth judge_group(const ClusterFlags& flags, const Cluster& group,
         kExitNotApplied,
         fmt::format("node {} leads, but too few voters get answers from it", leader->id()));
   }
-  // One slow commit is the end of any short outage.
-  if (leader->commit_stalled_ms() == 0 && leader->slow_commits() > 1) {
-    return result(kExitNotApplied, fmt::format("node {} leads, but its commits take up to {} ms",
-                                               leader->id(), leader->slow_commit_ms()));
+  if (leader->commit_stalled_ms() == 0 && leader->awaits_slow_commit()) {
+    return result(kExitNotApplied,
+                  fmt::format("node {} leads, but its commits take seconds", leader->id()));
   }
   if (leader->commit_stalled_ms() == 0) return result(kExitDone, {});
   return result(kExitNotApplied, fmt::format("node {} leads, but has committed nothing for {} ms",

@@ -42,17 +42,23 @@ void Readiness::on_writes(uint64_t count, uint64_t durable_count, Time now) {
   durable_write_count_ = durable_count;
 }
 
+// Returns for how long this node has waited for its leader's next commit, or 0 if that is not long.
+// A slow disk has a warning of its own.
+Duration Readiness::slow_wait(const Raft& raft, Time now) const {
+  const Duration time = now - std::min(now, std::max(commit_awaited_since_, led_since_));
+  return time >= std::max(kSlowCommitMin, Patience::kFactor * raft.disk_time()) ? time
+                                                                                : Duration(0);
+}
+
 void Readiness::watch_commits(const Raft& raft, Time now) {
   const std::pair leadership(raft.leader(), raft.term());
   if (std::exchange(leadership_, leadership) != leadership) {
     led_since_ = now;
-    slow_commits_ = {};
+    slow_commit_at_ = Time::min();
   }
-  // A slow disk has a warning of its own.
-  const Time since = std::max(commit_awaited_since_, led_since_);
-  if (commit_index_ != raft.commit_index() &&
-      since <= now - std::max(kSlowCommitMin, Patience::kFactor * raft.disk_time())) {
-    slow_commits_ = {slow_commits_[1], SlowCommit{now, now - since}};
+  if (commit_index_ != raft.commit_index() && slow_wait(raft, now) > Duration(0)) {
+    slow_commit_at_ = now;
+    slow_commit_time_ = slow_wait(raft, now);
   }
   if (commit_index_ != raft.commit_index()) commit_awaited_since_ = kNever;
   commit_index_ = raft.commit_index();
@@ -76,12 +82,10 @@ void Readiness::judge(const Raft& raft, Duration election_timeout, Time now,
     status.set_commit_stalled_ms(
         static_cast<uint64_t>((now - commit_awaited_since_) / std::chrono::milliseconds(1)));
   }
-  for (const SlowCommit& commit : slow_commits_) {
-    if (commit.at < now - kSlowCommitMemory) continue;
-    status.set_slow_commits(status.slow_commits() + 1);
+  if (slow_commit_at_ >= now - kSlowCommitMemory) {
     status.set_slow_commit_ms(
-        std::max(status.slow_commit_ms(),
-                 static_cast<uint64_t>(commit.time / std::chrono::milliseconds(1))));
+        static_cast<uint64_t>(slow_commit_time_ / std::chrono::milliseconds(1)));
+    status.set_awaits_slow_commit(slow_wait(raft, now) > Duration(0));
   }
   status.set_doubts_leader(raft.doubts_leader());
   std::vector<NodeId> answering{raft.id()};

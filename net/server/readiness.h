@@ -1,7 +1,6 @@
 // Readiness: whether a node can answer its clients at this moment, for /readyz and for the status.
 #pragma once
 
-#include <array>
 #include <map>
 #include <string>
 #include <utility>
@@ -23,7 +22,7 @@ class Readiness {
   void watch_commits(const Raft& raft, Time now);
   // The node has asked for this many writes to its log, and this many of them are durable.
   void on_writes(uint64_t count, uint64_t durable_count, Time now);
-  // Fills in `lacks_quorum`, `disk_stalled_seconds`, `commit_stalled_ms`, `slow_commits`,
+  // Fills in `lacks_quorum`, `disk_stalled_seconds`, `commit_stalled_ms`, the slow commits,
   // `doubts_leader` and `not_ready`, partly from the rest of `status`.
   void judge(const Raft& raft, Duration election_timeout, Time now, net::Status& status) const;
 
@@ -35,6 +34,7 @@ class Readiness {
     Time next_reported_at;
     LogIndex highest = {};  // a late message can bring a lower index than an earlier one
   };
+  Duration slow_wait(const Raft& raft, Time now) const;
   std::string problem(const net::Status& status) const;
 
   std::map<NodeId, Commits> commits_;
@@ -42,15 +42,11 @@ class Readiness {
   // Since when this node or its leader has had entries after `commit_index_`, whoever has led.
   LogIndex commit_index_;
   Time commit_awaited_since_ = kNever;
-  // Since when this node has known its leader, and the last two slow commits since then, the older
-  // one first.
-  struct SlowCommit {
-    Time at = Time::min();
-    Duration time = {};
-  };
+  // Since when this node has known its leader, and the last slow commit since then.
   std::pair<NodeId, Term> leadership_;
   Time led_since_;
-  std::array<SlowCommit, 2> slow_commits_{};
+  Time slow_commit_at_ = Time::min();
+  Duration slow_commit_time_{};
   uint64_t write_count_ = 0;
   uint64_t durable_write_count_ = 0;
   Time writing_since_;  // without progress

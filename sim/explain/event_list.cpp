@@ -15,6 +15,8 @@ namespace {
 
 // So many leaders get a line of their own, whatever else has happened.
 constexpr int64_t kLeaderLineCount = 6;
+// A fold of more leaders leaves their times to the lanes.
+constexpr size_t kTimedLeaderCountMax = 12;
 
 // The positions of the events of each kind, oldest first.
 using EventKinds = std::map<std::pair<MainEvent::Source, int>, std::vector<size_t>>;
@@ -106,10 +108,13 @@ class EventList {
     std::string unbroken;  // replaces the end of the text once that is wrapped
     if (!folded.empty() && !event.brief.empty()) {
       std::string earlier, later;
-      for (const size_t one : folded)
-        add_to_list(one < position ? earlier : later, ", ", events_[one].brief);
-      if (!earlier.empty()) words += "; before it, " + earlier;
-      if (!later.empty()) words += "; then " + later;
+      for (const size_t one : folded) {
+        const std::string at =
+            folded.size() > kTimedLeaderCountMax ? "" : fmt::format(" at {} ms", ms_of(one));
+        add_to_list(one < position ? earlier : later, ", ", events_[one].brief + at);
+      }
+      if (!earlier.empty()) words += "; the leaders before: " + earlier;
+      if (!later.empty()) words += "; the next leaders: " + later;
     } else if (!folded.empty()) {
       const bool is_earlier = folded.front() < position;
       const std::string more = fmt::format(" (+{} more", with_commas(uint64_t{folded.size()}));

@@ -152,7 +152,7 @@ class Teller {
       event.text += voters_text(voters[{note.a, host + 1}]);
       event.repeat_cost = kAlwaysNews;
       event.colour = Colour::kGreen;
-      event.brief = fmt::format("n{} at {} ms", host + 1, moment.at.time_since_epoch() / ms(1));
+      event.brief = fmt::format("n{}", host + 1);
     }
   }
 

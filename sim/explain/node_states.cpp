@@ -5,6 +5,7 @@
 #include <map>
 #include <vector>
 
+#include "core/wire/entry.h"
 #include "sim/explain/layout.h"
 #include "sim/world/narrator.h"
 
@@ -14,13 +15,18 @@ namespace {
 using State = Story::NodeState;
 
 std::string role_text(const State& state) {
-  const char* role = state.is_leader()                   ? "leader"
-                     : state.role != NodeRole::kFollower ? "candidate"
-                     : state.votes                       ? "follower"
-                     : state.is_member                   ? "learner"
-                                                         : "no member";
+  const char* role = state.is_leader()                       ? "leader"
+                     : state.role == NodeRole::kPreCandidate ? "pre-candidate"
+                     : state.role != NodeRole::kFollower     ? "candidate"
+                     : state.votes                           ? "follower"
+                     : state.is_member                       ? "learner"
+                                                             : "no member";
   std::string text = fmt::format("{} in term {}", role, state.term.value());
-  if (state.voted_for != kNoNode) text += fmt::format(", voted for n{}", state.voted_for.value());
+  if (state.voted_for == kForgottenVote) {
+    text += ", has forgotten its vote";
+  } else if (state.voted_for != kNoNode) {
+    text += fmt::format(", voted for n{}", state.voted_for.value());
+  }
   return state.is_repairing ? text + ", under repair" : text;
 }
 

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "sim/world/sim_network.h"
 
 namespace tally::sim {
@@ -31,8 +33,16 @@ std::string TraceLine::entry_text() const {
 }
 
 std::string TraceLine::effects_text() const {
+  constexpr int64_t kRepeatedEffectsMax = 3;
   std::string all;
-  for (const Effect& effect : effects) all.append(all.empty() ? "" : "; ").append(effect.text);
+  for (auto effect = effects.begin(); effect != effects.end(); ++effect) {
+    const auto times = std::ranges::count(effects, effect->text, &Effect::text);
+    if (times > kRepeatedEffectsMax &&
+        std::ranges::find(effects, effect->text, &Effect::text) != effect)
+      continue;
+    all.append(all.empty() ? "" : "; ").append(effect->text);
+    if (times > kRepeatedEffectsMax) all += fmt::format(" ({} times)", times);
+  }
   return effects.empty() ? "no effect" : all;
 }
 

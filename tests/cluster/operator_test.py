@@ -103,18 +103,21 @@ def test_status_warns_at_four_fifths_of_a_limit():
 
 
 def test_status_fails_while_commits_take_seconds():
-    with Cluster(BIN, nodes=2, flags=("--election-timeout-ms", "2500", "--heartbeat-ms", "100"),
+    with Cluster(BIN, nodes=2, flags=("--election-timeout-ms", "3000", "--heartbeat-ms", "100"),
                  redis=True) as cluster:
         leader = cluster.wait_leader()
         cluster.ctl("inc", "hits")
-        for code in 0, 3:
+        for is_second in False, True:
             with socket.create_connection(("127.0.0.1", cluster.redis_ports[leader]), 20) as client:
                 cluster.pause(3 - leader)
                 client.sendall(b"INCR hits\r\n")
-                time.sleep(1.3)
+                time.sleep(1.2)
+                own = f"{leader}={cluster.address(leader)}"
+                said = cluster.ctl("--timeout-ms", "200", "status", peers=own, code=None).stderr
+                expect(("commits take seconds" in said) == is_second, said)
                 cluster.resume(3 - leader)
                 expect(client.recv(99).startswith(b":"), "the increment")
-            expect("slow commits" in cluster.ctl("status", code=code).stdout, "the warning")
+            expect("slow commits" in cluster.ctl("status").stdout, "the warning")
 
 
 def test_a_read_waits_for_a_majority_as_long_as_it_is_told():

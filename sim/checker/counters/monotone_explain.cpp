@@ -41,13 +41,15 @@ bool MonotoneSolver::explain_unfillable_gap(uint32_t p, uint64_t from) {
     why_.blame(completed_op(p - 1).index);
   }
   why_.text = fmt::format(
-      "Counter {}: {} needs the value {}, but the highest known value before that is {} ({}), and "
+      "Counter {}: {} needs the value {}, but the highest known value before that is {}, from {}, "
+      "and "
       "no increment can account for the difference.",
       quoted(ops_.name), describe_op(completed_op(p).index), completed_op(p).pre, value_at(from),
       source);
   if (is_falling_) {
     why_.text = fmt::format(
-        "Counter {}: {} needs the value {}, but the lowest known value before that is {} ({}), and "
+        "Counter {}: {} needs the value {}, but the lowest known value before that is {}, from {}, "
+        "and "
         "no decrement can account for the difference.",
         quoted(ops_.name), describe_op(completed_op(p).index), completed_op(p).pre, value_at(from),
         source);

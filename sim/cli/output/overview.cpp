@@ -52,7 +52,7 @@ std::string Overview::with_events(size_t line_count_max, int rank_max) const {
 std::string Overview::on_one_screen(size_t other_line_count) const {
   constexpr size_t kScreenLineCount = 42;
   // Many nodes or a long verdict do not crowd the events out.
-  constexpr size_t kEventLineCountMin = 14;
+  constexpr size_t kEventLineCountMin = 8;
   const size_t used = other_line_count + sim::line_count(lanes()) + 1;
   return with_events(std::max(kScreenLineCount, used + kEventLineCountMin) - used,
                      sim::rank::kDetail - 10);
