@@ -52,7 +52,8 @@ BlockingClient::BlockingClient(const ClientOptions& options) : state_(std::make_
                    .cluster = options.cluster,
                    .group = options.group,
                    .tls = options.tls,
-                   .timeout_ms = static_cast<uint64_t>(options.timeout.count())};
+                   .timeout_ms = static_cast<uint64_t>(options.timeout.count()),
+                   .is_impatient = false};
   if (!options.identity.empty()) state_->flags.identity = options.identity;
   const bool is_in_range = options.timeout.count() > 0 && options.timeout <= std::chrono::hours(1);
   state_->options_error = is_in_range

@@ -164,7 +164,9 @@ std::optional<Failure> BackupRun::run(const std::vector<std::string>& only) {
 std::optional<Failure> BackupRun::save_group(const Cluster& group) {
   // A read tells which entry the copy must include to have all that was acknowledged. It does so
   // even if the state machine refuses the query.
-  OperationRunner runner(flags_, group);
+  ClusterFlags patient = flags_;
+  patient.is_impatient = false;
+  OperationRunner runner(patient, group);
   const Client::Done read = runner.run(Client::Query{});
   if (read.outcome != Outcome::kOk && !read.is_refused_query()) {
     return Failure{"no answer " +

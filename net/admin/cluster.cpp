@@ -51,6 +51,10 @@ namespace {
 // group. The leader may be a new node that is not listed in --peers.
 constexpr Duration kMemberLookupDelay = std::chrono::milliseconds(500);
 
+// How long a read keeps trying when most nodes are down. This is enough time for nodes that have
+// just restarted to elect a leader.
+constexpr Duration kNoMajorityTimeout = std::chrono::seconds(1);
+
 // One node and what is wrong with it, for use in an error message.
 struct NodeError {
   std::string node;  // the name and the address of the node, such as "node 2 at HOST:PORT"
@@ -209,6 +213,7 @@ void CtlClient::on_response(NodeId from, const ClientResponse& response) {
   NodeState& state = state_of(from);
   state.waiting = false;
   state.unreached = false;
+  state.leaderless = response.reason == Reason::kNoMajority;
   state.text.clear();
   last_node_ = from;
   if (response.outcome != Outcome::kOk) {
@@ -264,6 +269,14 @@ std::string CtlClient::peers_error(bool has_peers) const {
   return network_.are_all_hosts_unknown() ? "--peers: " + node_errors() : std::string();
 }
 
+bool CtlClient::finds_no_majority() const {
+  // Return true if at least one node has answered "no majority", and all other nodes have said the
+  // same or are unreachable.
+  return last_reason_ == Reason::kNoMajority &&
+         std::all_of(node_states_.begin(), node_states_.end(),
+                     [](const NodeState& state) { return state.unreached || state.leaderless; });
+}
+
 std::string CtlClient::node_errors() const {
   std::vector<NodeError> errors;
   for (const NodeState& state : node_states_) {
@@ -285,6 +298,7 @@ OperationRunner::OperationRunner(const ClusterFlags& flags, const Cluster& clust
               [this](const Client::Done& done, Time /*now*/) { result_ = done; }) {}
 
 Client::Done OperationRunner::run(Client::Operation operation) {
+  const bool reads = std::holds_alternative<Client::Query>(operation);
   Platform& platform = *cluster_.platform;
   const Time begun = platform.now();
   // A node may have closed its connection since the last operation. Notice this before sending,
@@ -305,6 +319,9 @@ Client::Done OperationRunner::run(Client::Operation operation) {
       may_look_up = false;
       client_.learn_nodes(with_current_members(cluster_).nodes);
     }
+    const bool is_late = platform.now() - begun >= kNoMajorityTimeout;
+    const bool is_impatient = flags_.is_impatient && !flags_.has_timeout;
+    if (reads && is_impatient && is_late && client_.finds_no_majority()) break;
   }
   return result_.value_or(Client::Done{1, Outcome::kNotApplied, Reason::kTimedOut});
 }

@@ -37,6 +37,8 @@ struct ClusterFlags {
   bool json = false;
   // If true, the client may discover and use group members that are not listed in --peers.
   bool finds_members = true;
+  // If true, a read gives up after a second when most nodes are down, unless `has_timeout`.
+  bool is_impatient = true;
   Console console = {};
   std::optional<std::string> identity = {};  // the word of `tallyctl identity`
   // The user has specified these flags.
@@ -134,6 +136,9 @@ class CtlClient final : private ClientNetworkOwner {
   bool finds_no_leader() const {
     return last_reason_ == Reason::kNotLeader || last_reason_ == Reason::kNoMajority;
   }
+  // Returns true if the cluster has probably lost its majority: every reachable node has had no
+  // leader for a long time. There is then no point in retrying a read.
+  bool finds_no_majority() const;
   // Returns the node that was the last to answer, or kNoNode if no node has answered.
   NodeId last_node() const { return last_node_; }
   // Returns true if all nodes have refused the handshake, for example because they belong to
@@ -161,9 +166,10 @@ class CtlClient final : private ClientNetworkOwner {
   struct NodeState {
     NodeId node;
     std::string address;
-    bool waiting = false;    // the node has not answered the last request
-    std::string text;        // an error message; empty: no problem so far
-    bool unreached = false;  // the last attempt to connect has failed
+    bool waiting = false;     // the node has not answered the last request
+    std::string text;         // an error message; empty: no problem so far
+    bool unreached = false;   // the last attempt to connect has failed
+    bool leaderless = false;  // the last answer of the node was Reason::kNoMajority
   };
   NodeState& state_of(NodeId node);
 

@@ -2,6 +2,7 @@
 """What a node and tallyctl tell the operator is true: about addresses, options and limits."""
 
 import contextlib
+import select
 import signal
 import socket
 import subprocess
@@ -130,6 +131,32 @@ def test_a_read_waits_for_a_majority_as_long_as_it_is_told():
             time.sleep(2)
             cluster.start(2)
             expect(get.communicate()[0] == b"1\n", "the read has given up")
+
+
+def test_a_client_may_pause_longer_than_a_peer():
+    with Cluster(BIN, nodes=1, flags=FAST, redis=True) as cluster, \
+            socket.create_server(("127.0.0.1", 0)) as relay, socket.socket() as far:
+        cluster.wait_leader()
+        for part in range(4):
+            ask(cluster.redis_ports[1],
+                "MSET " + " ".join(f"{part}-{number:0200} 1" for number in range(100)))
+        far.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
+        far.connect(("127.0.0.1", cluster.ports[1]))
+        with subprocess.Popen([BIN / "tallyctl", "--peers", f"1=127.0.0.1:{relay.getsockname()[1]}",
+                               "counters"], stdout=subprocess.DEVNULL) as client, \
+                relay.accept()[0] as near:
+            received = 0
+            while received < 3000:  # until the long answer has begun
+                source = select.select([near, far], [], [], 20)[0][0]
+                count = (far if source is near else near).send(source.recv(1024))
+                received += count if source is far else 0
+            client.kill()
+        time.sleep(3.5)
+        far.settimeout(20)
+        while received < 20000:
+            data = far.recv(65536)
+            expect(data, "the node has closed the connection")
+            received += len(data)
 
 
 def test_a_put_says_whether_it_has_created_its_record():

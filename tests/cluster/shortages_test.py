@@ -6,6 +6,7 @@ import contextlib
 import errno
 import os
 import pty
+import re
 import resource
 import signal
 import socket
@@ -130,6 +131,20 @@ def test_selectors_leave_time_for_another_group():
             took = time.monotonic() - begun
             print(f"{method}: {took:.2f} s; the longest of {len(waits)} waits: {max(waits):.3f} s")
             expect_within(max(took / 3, 0.2), max(waits), f"an increment beside {method}")
+
+        # A pause of the process makes the call that it hits a slow one.
+        for method, words in ("GET", "a query after entry"), ("DELETE", "applying entry"):
+            def is_logged(method=method, words=words):
+                for client in clients[:100]:
+                    send(client, method, "?selector=env%20notin%20(qa)")
+                time.sleep(0.03)
+                cluster.pause(1)
+                time.sleep(0.15)
+                cluster.resume(1)
+                for client in clients[:100]:
+                    client.recv(999)
+                return re.search(rf"{words} \d+ took \d+ ms", cluster.log(1))
+            wait_for(is_logged, words)
 
 
 if __name__ == "__main__":

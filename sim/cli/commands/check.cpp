@@ -303,7 +303,7 @@ int read_and_judge(const CheckFlags& flags) {
 
 int check_command(const CheckFlags& flags) {
   const int code =
-      flags.html.empty() ? kExitOk : check_named_file("--html", flags.html, FileKind::kPage);
+      flags.html.empty() ? kExitOk : check_replacement("--html", flags.html, FileKind::kPage);
   if (code != kExitOk) return code;
   try {
     return read_and_judge(flags);

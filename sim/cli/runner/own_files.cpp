@@ -145,17 +145,22 @@ bool write_own_file(const std::string& path, FileKind kind, std::string_view tex
   return may_take_name(path, kind) && write_text_file(path, text);
 }
 
-int check_named_file(std::string_view flag, const std::string& path, FileKind kind) {
+int check_replacement(std::string_view flag, const std::string& path, FileKind kind) {
   // The shell may have sent such a stream into a file that has other output already.
   const bool is_stream =
       starts_with_any(path, {"/dev/stdout", "/dev/stderr", "/dev/fd/", "/proc/self/fd/"});
-  std::error_code ignored;  // may_write_file() finds the same error
+  std::error_code ignored;  // writing the file finds the same error
   if (!is_stream && std::filesystem::is_regular_file(path, ignored) &&
       !is_empty_or_of_kind(path, kind)) {
     return usage_error(
         fmt::format("{0} would replace {1}, which is not {2}; remove it, or give {0} another file",
                     flag, path, words_for(kind)));
   }
+  return kExitOk;
+}
+
+int check_named_file(std::string_view flag, const std::string& path, FileKind kind) {
+  if (const int code = check_replacement(flag, path, kind); code != kExitOk) return code;
   return may_write_file(path) ? kExitOk : kExitEnvironment;
 }
 

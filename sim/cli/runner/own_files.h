@@ -36,5 +36,7 @@ bool write_own_file(const std::string& path, FileKind kind, std::string_view tex
 // pipes. Returns kExitOk if the file can be written, and would replace only a file of this kind.
 // Otherwise prints the reason, and returns the exit code.
 int check_named_file(std::string_view flag, const std::string& path, FileKind kind);
+// The same, but it neither creates folders nor asks whether the file can be written.
+int check_replacement(std::string_view flag, const std::string& path, FileKind kind);
 
 }  // namespace tally::tools

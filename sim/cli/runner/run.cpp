@@ -231,7 +231,7 @@ int prepare(const SubjectChoice& choice, const RunOptions& options, LoadedRun& l
     if (path.empty()) continue;
     if (std::error_code ignored; std::filesystem::equivalent(path, options.scenario, ignored))
       return usage_error(fmt::format("{} would replace {}, which is the input", flag, path));
-    if (const int code = check_named_file(flag, path, kind); code != kExitOk) return code;
+    if (const int code = check_replacement(flag, path, kind); code != kExitOk) return code;
   }
   spec.traces_calls = options.traces_calls;
   spec.takes_stacks = spec.keeps_chronicle = !options.json;
