@@ -51,9 +51,10 @@ class Gestures(PageTest):
 
     def press(self, *keys):
         """Holds the keys down together."""
-        self.browser.call("POST", "/actions", {"actions": [{"type": "key", "id": "keys", "actions": [
-            *({"type": "keyDown", "value": key} for key in keys),
-            *({"type": "keyUp", "value": key} for key in reversed(keys))]}]})
+        actions = [*({"type": "keyDown", "value": key} for key in keys),
+                   *({"type": "keyUp", "value": key} for key in reversed(keys))]
+        self.browser.call("POST", "/actions",
+                          {"actions": [{"type": "key", "id": "keys", "actions": actions}]})
 
     def drag(self, begin, end):
         self.browser.at(*begin, "pointerDown")
@@ -72,7 +73,8 @@ class Gestures(PageTest):
     def point_of_fault(self, position):
         return self.browser.evaluate(f"""(() => {{
             const x = xOf((faults[{position}].begin + faults[{position}].end) / 2);
-            for (let y = 0; y < height; ++y) if (thingAt(x, y)?.id === "f{position}") return [x, y + 3];
+            for (let y = 0; y < height; ++y)
+                if (thingAt(x, y)?.id === "f{position}") return [x, y + 3];
         }})()""")
 
     def test_the_page_agrees_with_the_terminal(self):
@@ -86,7 +88,8 @@ class Gestures(PageTest):
             self.assertEqual(self.browser.evaluate("byId('outage')?.textContent ?? null"),
                              outage and outage[1], run)
             is_green = self.browser.evaluate("""(() => {
-                const [r, g, b] = getComputedStyle(byId("verdict")).backgroundColor.match(/\\d+/g);
+                const style = getComputedStyle(byId("verdict"));
+                const [r, g, b] = style.backgroundColor.match(/\\d+/g);
                 return g - r > 30 && g - b > 30;
             })()""")
             self.assertEqual(is_green, result["verdict"] == "ok", run)
@@ -94,7 +97,7 @@ class Gestures(PageTest):
     def test_a_wrong_answer_is_marked_and_the_nodes_are_in_sight(self):
         self.report("lease-with-wrong-clocks")
         story = self.browser.text("#story")
-        self.assertEqual([story.count("wrong answer"), story.count("contradicted later")], [1, 1], story)
+        self.assertEqual([story.count("wrong answer"), story.count("contradicted later")], [1, 1])
         self.play("figure-8")
         self.browser.at(500, self.browser.evaluate("endpointRows[1].top") + 5, "pointerDown",
                         "pointerUp")
@@ -273,7 +276,8 @@ class Gestures(PageTest):
         for points, words in (("[[0, 10, 3], [5000, 10, 6]]", "No moment stands out"),
                               ("[[0, 99, 3], [5000, 99, 96]]", r"0 to \d+ %.*8\d to 100 %")):
             self.browser.evaluate(
-                f"odds = {points}.map(([at, runs, failed]) => ({{ at, runs, failed }})), tellOdds()")
+                f"odds = {points}.map(([at, runs, failed]) => ({{ at, runs, failed }})),"
+                "tellOdds()")
             self.assertRegex(self.browser.text(".news"), words)
         self.click_button("What happened there?")
         self.assertLess(self.window()[1], 20000)

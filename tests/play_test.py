@@ -206,7 +206,8 @@ class Page(DebuggerTest, PageTest):
         self.assertTrue(self.browser.evaluate("view.from <= 0 && view.to >= odds.at(-1).at"))
         self.browser.click("#odds")
         self.wait_for("!isCounting")
-        self.assertRegex(self.browser.text(".news"), r"100 % of the runs fail.*runs so far|^No moment")
+        self.assertRegex(self.browser.text(".news"),
+                         r"(100 % of the runs fail|^No moment).*runs so far")
         # Leave the page before the test stops the server. Otherwise, the page's next request would
         # fail, and the browser would report an error.
         self.open("about:blank")

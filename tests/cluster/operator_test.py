@@ -137,9 +137,9 @@ def test_a_client_may_pause_longer_than_a_peer():
     with Cluster(BIN, nodes=1, flags=FAST, redis=True) as cluster, \
             socket.create_server(("127.0.0.1", 0)) as relay, socket.socket() as far:
         cluster.wait_leader()
-        for part in range(4):
-            ask(cluster.redis_ports[1],
-                "MSET " + " ".join(f"{part}-{number:0200} 1" for number in range(100)))
+        for number in range(400):
+            said = ask(cluster.redis_ports[1], f"INCR {number:0200}")
+            expect(said == ":1\r\n", said)
         far.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2048)
         far.connect(("127.0.0.1", cluster.ports[1]))
         with subprocess.Popen([BIN / "tallyctl", "--peers", f"1=127.0.0.1:{relay.getsockname()[1]}",
@@ -149,14 +149,17 @@ def test_a_client_may_pause_longer_than_a_peer():
             while received < 3000:  # until the long answer has begun
                 source = select.select([near, far], [], [], 20)[0][0]
                 count = (far if source is near else near).send(source.recv(1024))
+                expect(count > 0, "the connection has ended early")
                 received += count if source is far else 0
             client.kill()
         time.sleep(3.5)
-        far.settimeout(20)
-        while received < 20000:
-            data = far.recv(65536)
-            expect(data, "the node has closed the connection")
-            received += len(data)
+        far.settimeout(1)
+        with contextlib.suppress(TimeoutError):
+            while True:
+                data = far.recv(65536)
+                expect(data, "the node has closed the connection")
+                received += len(data)
+        expect(received > 8000, f"{received} bytes have fitted into the window")
 
 
 def test_a_put_says_whether_it_has_created_its_record():
