@@ -52,18 +52,24 @@ TEST(Logger, ReportsHowManyLinesWereLost) {
   const StderrCapture pipe;
   PosixPlatform platform;
   Logger logger(platform, NodeId(3));
-  constexpr int kLineCount = 100;
+  constexpr int kLineCount = 200;
   for (int i = 0; i < kLineCount; ++i) logger.line("info", std::string(2000, 'x'));
-  const std::string written = pipe.read_all();
-  const auto written_count = std::count(written.begin(), written.end(), '\n');
-  ASSERT_LT(written_count, kLineCount);
+  std::string written;
+  const auto read_until = [&](const auto& is_done) {
+    for (int i = 0; i < 20'000 && !is_done(); ++i, usleep(1000)) written += pipe.read_all();
+  };
+  read_until([&] { return written.size() > 150'000; });
   logger.line("info", "hello");
-  const std::string after = pipe.read_all();
-  EXPECT_THAT(after, HasSubstr(" warning node=3 " + std::to_string(kLineCount - written_count) +
-                               " earlier lines could not be written\n"));
-  EXPECT_THAT(after, EndsWith(" info node=3 hello\n"));
+  read_until([&] { return written.ends_with("hello\n"); });
+  const auto written_count = std::count(written.begin(), written.end(), '\n') - 2;
+  ASSERT_LT(written_count, kLineCount);
+  EXPECT_THAT(written, HasSubstr(" warning node=3 " + std::to_string(kLineCount - written_count) +
+                                 " earlier lines could not be written\n"));
+  EXPECT_THAT(written, EndsWith(" info node=3 hello\n"));
+  written.clear();
   logger.line("info", "again");
-  EXPECT_THAT(pipe.read_all(), testing::Not(HasSubstr("warning")));
+  read_until([&] { return written.ends_with("again\n"); });
+  EXPECT_THAT(written, testing::Not(HasSubstr("warning")));
 }
 
 }  // namespace

@@ -18,11 +18,12 @@ class TableModelTest : public testing::Test {
   using Check = TableRequest::Requirement::Test;
 
   TableModelTest() {
-    expect({.method = "PUT", .id = "a", .labels = {{"cpu", "16"}}}, changed(1, 5, 5),
-           changed(0, 5, 5));
-    expect({.method = "PUT", .id = "b"}, changed(1, 7, 7), changed(1, 7, 5));
+    expect({.method = "PUT", .id = "a", .labels = {{"cpu", "16"}}}, created(5, 5),
+           changed(1, 5, 5));
+    expect({.method = "PUT", .id = "b"}, created(7, 7), created(7, 5));
   }
 
+  static Response created(int index, int version) { return {201, changed(1, index, version).body}; }
   static Response changed(int count, int index, int version) {
     return {200, R"({"count":)" + std::to_string(count) + R"(,"index":)" + std::to_string(index) +
                      R"(,"version":)" + std::to_string(version) + "}"};
