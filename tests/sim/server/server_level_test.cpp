@@ -91,7 +91,7 @@ TEST_F(ServerLevelTest, AStoryEndsWithTheRequestItsCommandInTheLogAndItsAnswer) 
                                            "commits entry [^\n]*increment c1 by 10[^\n]*\n[^\n]*"
                                            "10, 10. for 'MULTI[^\n]*\n\n"));
   EXPECT_THAT(summary_of(2), ContainsRegex("over HTTP: PUT [^\n]*\n[^\n]*put counters c2@0 value=v1"
-                                           "[^\n]*\n[^\n]*: 200 "));
+                                           "[^\n]*\n[^\n]*: 201 "));
 }
 
 TEST(Verdicts, NameTheFieldThatIsWrong) {
