@@ -257,9 +257,10 @@ class Report {
     std::vector<TraceLine> lines;
     for (const MainEvent& event : most_telling(
              events, {.line_count_max = kMainEventCountMax, .rank_max = rank::kDetail - 1})) {
-      const auto same_time = std::ranges::equal_range(lines_, event.moment.at, {}, &TraceLine::at);
-      auto line = std::ranges::find(same_time, event.who, &TraceLine::who);
-      if (line == same_time.end()) line = same_time.begin();
+      const auto first = std::ranges::lower_bound(lines_, event.moment.at, {}, &TraceLine::at);
+      const auto end = std::ranges::upper_bound(lines_, event.moment.at, {}, &TraceLine::at);
+      auto line = std::ranges::find(first, end, event.who, &TraceLine::who);
+      if (line == end) line = first;
       lines.push_back({.at = event.moment.at,
                        .who = event.who,
                        .words = event.text,
