@@ -144,7 +144,7 @@ std::string Server::check_loopback_names() {
     std::string name = flag.substr(2);
     std::ranges::replace(name, '-', '_');
     const bool is_cut_off = port == &main_port_ && remote != member_ports_.end();
-    const std::string text = fmt::format(
+    std::string text = fmt::format(
         "{0}: on this computer, {1} means the loopback address {2} (see /etc/hosts), so {3} cannot "
         "connect. To listen on all addresses, write {4}: \"0.0.0.0:{5}\" in the configuration "
         "file, or give {6} 0.0.0.0:{5}{7}",
