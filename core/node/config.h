@@ -19,7 +19,7 @@ struct NodeConfig : NodeLimits {
   Identity identity;
   RaftConfig raft;
   // The approximate size of each snapshot piece, at most kSnapshotPieceBytesMax. Keep it small,
-  // because clients wait while the node encodes a piece (snapshot_bench measures this).
+  // because clients wait while the node encodes a piece.
   uint64_t snapshot_piece_bytes = 16 << 10;
   // A number that must be different at every start of every node. It lets the node recognise and
   // ignore late answers to messages that it sent before a restart.

@@ -26,21 +26,22 @@ uint64_t checksum_of(uint64_t previous, const char* head, std::string_view conte
 }
 
 // Adds a block to `backup`. Returns false if it is not valid here.
-bool add_block(uint32_t kind, std::string_view content, Backup& backup) {
+bool add_block(uint32_t kind, std::string_view content, const OnBackupData& on_data,
+               Backup& backup) {
   if (kind == kData && !backup.groups.empty()) {
-    backup.groups.back().data.push_back(content);
+    if (on_data) on_data(backup.groups.size() - 1, content);
     return true;
   }
   if (kind != kGroup) return kind == kEnd && content.empty() && !backup.groups.empty();
   PackedReader reader(content);
-  Backup::Group group;
+  BackupGroup group;
   group.name = reader.text();
   group.kind = reader.text();
   group.identity = reader.number();
   group.last.index = LogIndex(reader.number());
   group.last.term = Term(reader.number());
   group.last.log_time = LogTime(reader.number());
-  const auto is_same = [&](const Backup::Group& other) { return other.name == group.name; };
+  const auto is_same = [&](const BackupGroup& other) { return other.name == group.name; };
   const bool is_valid = reader.is_complete() && group.last.index > LogIndex(0) &&
                         group.last.term > Term(0) &&
                         std::none_of(backup.groups.begin(), backup.groups.end(), is_same);
@@ -83,17 +84,21 @@ std::string BackupWriter::data(std::string_view bytes) { return block(kData, byt
 
 std::string BackupWriter::end() { return block(kEnd, {}); }
 
-bool begins_like_backup(std::string_view bytes) {
-  return kMagic.starts_with(bytes.substr(0, kMagic.size()));
+Backup read_backup(std::string_view file, const OnBackupData& on_data) {
+  const auto read = [&](uint64_t offset, size_t length) {
+    return std::string(file.substr(std::min<size_t>(offset, file.size()), length));
+  };
+  return read_backup(read, on_data);
 }
 
-Backup read_backup(std::string_view file) {
-  if (file.empty()) return {.error = "the file is empty"};
-  if (!begins_like_backup(file)) {
+Backup read_backup(const ReadPart& read, const OnBackupData& on_data) {
+  const std::string magic = read(0, kMagic.size());
+  if (magic.empty()) return {.error = "the file is empty"};
+  if (!kMagic.starts_with(magic)) {
     return {.error = "it is no file of 'tallyctl backup', or is damaged in its first 8 bytes"};
   }
   Backup backup;
-  size_t offset = std::min(kMagic.size(), file.size());
+  uint64_t offset = magic.size();
   const auto fault = [&](const std::string& what) {
     const std::string place =
         backup.groups.empty()
@@ -101,22 +106,23 @@ Backup read_backup(std::string_view file) {
             : fmt::format("in or after the group '{}'", printable(backup.groups.back().name));
     return Backup{.error = fmt::format("{} ({})", what, place)};
   };
-  const auto cut = [&] {
+  const auto cut = [&](size_t left_bytes) {
     return fault(
         fmt::format("the file is cut off after {} bytes, or the block at offset {} is damaged",
-                    file.size(), offset));
+                    offset + left_bytes, offset));
   };
   const auto damaged = [&](std::string_view why) {
     return fault(fmt::format("the block at offset {} is damaged: {}", offset, why));
   };
   for (uint32_t kind = 0; kind != kEnd;) {
-    if (file.size() - offset < kHeadBytes) return cut();
-    const char* head = file.data() + offset;
+    const std::string head_bytes = read(offset, kHeadBytes);
+    if (head_bytes.size() < kHeadBytes) return cut(head_bytes.size());
+    const char* head = head_bytes.data();
     kind = get_little_endian<uint32_t>(head);
     const size_t size = get_little_endian<uint32_t>(head + 4);
     if (size > kBackupBlockBytesMax) return damaged("its size is not valid");
-    if (file.size() - offset - kHeadBytes < size) return cut();
-    const std::string_view content = file.substr(offset + kHeadBytes, size);
+    const std::string content = read(offset + kHeadBytes, size);
+    if (content.size() < size) return cut(kHeadBytes + content.size());
     backup.checksum = checksum_of(backup.checksum, head, content);
     if (backup.checksum != get_little_endian<uint64_t>(head + 8)) {
       return damaged("its checksum does not match");
@@ -131,15 +137,15 @@ Backup read_backup(std::string_view file) {
       backup.cluster = reader.text();
       backup.seconds_since_1970 = reader.number();
       if (kind != kStart || !reader.is_complete()) return damaged("its content is not valid");
-    } else if (!add_block(kind, content, backup)) {
+    } else if (!add_block(kind, content, on_data, backup)) {
       return damaged("its content is not valid");
     }
     offset += kHeadBytes + size;
   }
-  if (offset != file.size()) {
-    return {.error = fmt::format("the backup ends at offset {}, but the file has {} bytes", offset,
-                                 file.size())};
+  if (!read(offset, 1).empty()) {
+    return {.error = fmt::format("the backup ends at offset {}, but the file goes on", offset)};
   }
+  backup.bytes = offset;
   backup.checksum |= 1;
   return backup;
 }

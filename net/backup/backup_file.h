@@ -18,6 +18,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -52,20 +53,22 @@ class BackupWriter {
   uint64_t checksum_ = 0;
 };
 
-// The content of a backup. It points into the bytes of the file.
+// What a backup says about itself.
 struct Backup {
-  struct Group : BackupGroup {
-    std::vector<std::string_view> data = {};
-  };
   std::string error = {};  // what is wrong with the file, and where; empty: the rest is valid
   std::string cluster = {};
   uint64_t seconds_since_1970 = 0;
-  std::vector<Group> groups = {};
+  std::vector<BackupGroup> groups = {};
   uint64_t checksum = 0;  // of the whole file; not 0
+  uint64_t bytes = 0;
 };
 
-// Returns false if a file that begins with these bytes is no backup.
-bool begins_like_backup(std::string_view bytes);
-Backup read_backup(std::string_view file);
+// Returns `length` bytes of a file, or fewer at its end.
+using ReadPart = std::function<std::string(uint64_t offset, size_t length)>;
+// Gets the next bytes of the snapshot of Backup::groups[group]. A later block may still be damaged.
+using OnBackupData = std::function<void(size_t group, std::string_view data)>;
+// Reads one block at a time, and stops at the first damaged one.
+Backup read_backup(const ReadPart& read, const OnBackupData& on_data = nullptr);
+Backup read_backup(std::string_view file, const OnBackupData& on_data = nullptr);
 
 }  // namespace tally

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <deque>
+#include <new>
 #include <utility>
 
 #include "core/node/config.h"
@@ -15,39 +17,67 @@
 namespace tally {
 namespace {
 
-// Stops early if the file is no backup, because it may be endless.
-FileContent read_backup_file(Platform& platform, const std::string& path) {
-  constexpr size_t kPartBytes = size_t{1} << 20;
-  FileContent file;
-  for (;;) {
-    FileContent part = platform.read_file_part(path, file.bytes.size(), kPartBytes);
-    if (part.status != FileContent::Status::kOk) return part;
-    file.bytes += part.bytes;
-    if (part.bytes.empty() || !begins_like_backup(file.bytes)) return file;
-  }
+// `status` says whether the file could be read.
+Backup read_backup_file(Platform& platform, const std::string& path, FileContent::Status& status,
+                        const OnBackupData& on_data = nullptr) {
+  FileContent part;
+  const auto read = [&](uint64_t offset, size_t length) {
+    if (offset > 0 && part.status != FileContent::Status::kOk) return std::string();
+    part = platform.read_file_part(path, offset, length);
+    return std::move(part.bytes);
+  };
+  Backup backup = read_backup(read, on_data);
+  status = part.status;
+  if (status != FileContent::Status::kOk) backup.error = part.error;
+  return backup;
 }
 
 // Returns an error message, or an empty string after filling in `restored` and `summary`.
-std::string convert(const Backup::Group& group, const StateMachine& machine,
-                    RestoredState& restored, std::string& summary) {
-  SnapshotLoader loader(machine);
-  for (const std::string_view data : group.data) {
-    if (std::string error = loader.add(data); !error.empty()) return error;
-  }
+std::string convert(const BackupGroup& group, SnapshotLoader& loader, RestoredState& restored,
+                    std::string& summary) {
   if (!loader.is_complete()) return "its snapshot is incomplete";
   ReplicatedState state = loader.take_state();
   if (state.applied_index() != group.last.index) return "its snapshot ends at another entry";
   state.forget_members();
   const uint64_t count = state.machine().record_count();
-  summary = fmt::format("{}{} keys={} index={}", machine.name(),
-                        count == 0 ? "" : fmt::format("={}", count), state.key_count(),
-                        group.last.index.value());
+  summary =
+      fmt::format("{}{} keys={} index={}", group.kind, count == 0 ? "" : fmt::format("={}", count),
+                  state.key_count(), group.last.index.value());
   restored.last = group.last;
   restored.has_versions = group.kind == Records().name();
   SnapshotEncoder encoder(state, NodeConfig().snapshot_piece_bytes);
   while (!encoder.take_piece(restored.pieces.emplace_back())) {
   }
   return {};
+}
+
+// REQUIRES: `backup` is what the file has had before, and `machines` fit its groups.
+LoadedBackup load_groups(Platform& platform, const std::string& path, const Backup& backup,
+                         const std::map<std::string, const StateMachine*>& machines,
+                         const std::function<void(const std::string&)>& report) {
+  std::deque<SnapshotLoader> loaders;
+  for (const BackupGroup& group : backup.groups) loaders.emplace_back(*machines.at(group.name));
+  std::vector<std::string> errors(loaders.size());
+  const auto load = [&](size_t group, std::string_view data) {
+    if (group < errors.size() && errors[group].empty()) errors[group] = loaders[group].add(data);
+  };
+  FileContent::Status status{};
+  const Backup again = read_backup_file(platform, path, status, load);
+  if (!again.error.empty()) return {.error = again.error};
+  if (again.checksum != backup.checksum) return {.error = "the file has changed while it was read"};
+  LoadedBackup loaded{.checksum = backup.checksum};
+  for (size_t i = 0; i < loaders.size(); ++i) {
+    const BackupGroup& group = backup.groups[i];
+    std::string summary;
+    if (errors[i].empty())
+      errors[i] = convert(group, loaders[i], loaded.groups[group.name], summary);
+    if (!errors[i].empty()) {
+      return {.error = fmt::format("the group '{}' cannot be loaded: {}", group.name, errors[i])};
+    }
+    report(fmt::format("backup checked group={} ({} of {}) {}", group.name, i + 1,
+                       backup.groups.size(), summary));
+  }
+  return loaded;
 }
 
 }  // namespace
@@ -58,11 +88,11 @@ LoadedBackup load_backup(Platform& platform, const std::string& path,
   const auto refusal = [&](const std::string& why) {
     return LoadedBackup{.error = fmt::format("--restore: {}: {}", path, why)};
   };
-  const FileContent file = read_backup_file(platform, path);
-  if (file.status != FileContent::Status::kOk) return refusal(file.error);
-  const Backup backup = read_backup(file.bytes);
+  // The first pass keeps nothing, so a damaged file of any size is refused.
+  FileContent::Status status{};
+  const Backup backup = read_backup_file(platform, path, status);
   if (!backup.error.empty()) return refusal(backup.error);
-  for (const Backup::Group& group : backup.groups) {
+  for (const BackupGroup& group : backup.groups) {
     const auto machine = machines.find(group.name);
     if (machine == machines.end()) {
       return refusal(fmt::format(
@@ -77,26 +107,21 @@ LoadedBackup load_backup(Platform& platform, const std::string& path,
           group.name, group.kind, machine->second->name()));
     }
   }
-  report(fmt::format("restoring file={} bytes={} cluster={} taken_at={}", path, file.bytes.size(),
+  report(fmt::format("restoring file={} bytes={} cluster={} taken_at={}", path, backup.bytes,
                      backup.cluster, backup.seconds_since_1970));
-  LoadedBackup loaded{.checksum = backup.checksum};
-  for (const Backup::Group& group : backup.groups) {
-    std::string summary;
-    const std::string error =
-        convert(group, *machines.at(group.name), loaded.groups[group.name], summary);
-    if (!error.empty()) {
-      return refusal(fmt::format("the group '{}' cannot be loaded: {}", group.name, error));
-    }
-    report(fmt::format("backup checked group={} ({} of {}) {}", group.name, loaded.groups.size(),
-                       backup.groups.size(), summary));
+  try {
+    LoadedBackup loaded = load_groups(platform, path, backup, machines, report);
+    return loaded.error.empty() ? std::move(loaded) : refusal(loaded.error);
+  } catch (const std::bad_alloc&) {
+    return refusal(fmt::format("this node has too little memory for the state in these {} bytes",
+                               backup.bytes));
   }
-  return loaded;
 }
 
 std::optional<uint64_t> backup_checksum(Platform& platform, const std::string& path) {
-  const FileContent file = read_backup_file(platform, path);
-  if (file.status == FileContent::Status::kNotFound) return std::nullopt;
-  const Backup backup = read_backup(file.bytes);
+  FileContent::Status status{};
+  const Backup backup = read_backup_file(platform, path, status);
+  if (status == FileContent::Status::kNotFound) return std::nullopt;
   return backup.error.empty() ? backup.checksum : 0;
 }
 

@@ -139,16 +139,16 @@ bool is_commit(const TraceLine& line) { return line.kind == TraceLine::kCommit; 
 // Returns what the client has sent to a port and got from it, or nothing if it has used none. If
 // the request has a counter's `name`, it may have several steps, and others may be beside it.
 std::vector<TraceLine> lines_at_port(const InvolvedRequest& request, const std::string& name,
-                                     std::vector<TraceLine> lines) {
+                                     const Story& story) {
   const Who client = Who::client(request.client);
-  std::erase_if(lines, [&](const TraceLine& line) {
+  const std::vector<TraceLine> lines = story.lines_with([&](const TraceLine& line) {
     const int64_t at_ns = line.at.time_since_epoch().count();
-    if (line.who != client) return true;
-    if (name.empty()) return at_ns != request.invoke_ns && at_ns != request.return_ns;
+    if (line.who != client) return false;
+    if (name.empty()) return at_ns == request.invoke_ns || at_ns == request.return_ns;
     // Without an answer, the connection has ended.
-    if (at_ns == request.return_ns && line.kind == TraceLine::kConnectionEnd) return false;
-    return at_ns < request.invoke_ns || at_ns > request.return_ns.value_or(INT64_MAX) ||
-           !has_words(line.text(), name);
+    if (at_ns == request.return_ns && line.kind == TraceLine::kConnectionEnd) return true;
+    return at_ns >= request.invoke_ns && at_ns <= request.return_ns.value_or(INT64_MAX) &&
+           has_words(line.text(), name);
   });
   const auto is_question = [&](const TraceLine& line) {
     return line.at.time_since_epoch().count() == request.invoke_ns &&
@@ -165,7 +165,6 @@ std::vector<RequestMatcher> request_matchers(const RunResult& result, const Stor
   const std::vector<InvolvedRequest> involved = involved_requests(result);
   std::vector<RequestMatcher> matchers;
   if (involved.size() > kRequestCountMax) return matchers;
-  const std::vector<TraceLine> lines = story.lines();
   const Violation& violation = *result.violation;
   for (const InvolvedRequest& request : involved) {
     RequestMatcher one{request.words, request.invoke_ns, INT64_MAX};
@@ -174,17 +173,18 @@ std::vector<RequestMatcher> request_matchers(const RunResult& result, const Stor
       name = name_in(
           result.history[violation.operations[matchers.size() - violation.requests.size()]]);
     }
-    one.own_lines = lines_at_port(request, name, lines);
+    one.own_lines = lines_at_port(request, name, story);
     if (violation.oracle != Oracle::kExactlyOnce) {
       one.to_ns = request.return_ns.value_or(INT64_MAX);
       // Find the trace line in which the client first sent this request. That line includes the
       // session and sequence number, which let us tell this request from similar ones.
       const Who client = Who::client(request.client);
-      for (const TraceLine& line : lines) {
+      for (const TraceLine& line : story.lines()) {
         if (!one.own_lines.empty()) break;
-        const size_t at = find_words(line.words, one.words);
         const bool first = line.at.time_since_epoch().count() == request.invoke_ns;
-        if (!first || line.who != client || at == std::string::npos) continue;
+        if (!first || line.who != client) continue;
+        const size_t at = find_words(line.words, one.words);
+        if (at == std::string::npos) continue;
         one.words = line.words.substr(at);
         break;
       }
@@ -225,8 +225,7 @@ std::string port_requests_text(const RunResult& result, const Story& story, bool
   std::vector<RequestMatcher> matchers = request_matchers(result, story);
   std::erase_if(matchers, [](const RequestMatcher& one) { return one.own_lines.empty(); });
   std::vector<bool> was_committed(matchers.size());
-  std::vector<TraceLine> lines = story.lines();
-  std::erase_if(lines, [&](const TraceLine& line) {
+  const std::vector<TraceLine> lines = story.lines_with([&](const TraceLine& line) {
     bool is_shown = false;
     for (size_t i = 0; i < matchers.size(); ++i) {
       const std::vector<TraceLine>& own = matchers[i].own_lines;
@@ -237,7 +236,7 @@ std::string port_requests_text(const RunResult& result, const Story& story, bool
                   has_words(result.violation->message.text(), line.entry_text());
       was_committed[i] = true;
     }
-    return !is_shown;
+    return is_shown;
   });
   // A long pipeline is shown up to its wrong answer.
   std::vector<TraceLine> shown;
@@ -298,7 +297,7 @@ void add_silent_faults(const Story& story, std::vector<TraceLine>& causes) {
 // Shortens the explanation of a failed run: returns only the lines from the first fault onwards.
 // Of the earlier lines, it keeps the last election, and what the violation names.
 std::vector<TraceLine> from_first_fault(const std::vector<RequestMatcher>& matchers,
-                                        const std::vector<TraceLine>& lines) {
+                                        std::vector<TraceLine> lines) {
   const auto fault = std::ranges::find_if(lines, &TraceLine::is_fault);
   if (fault == lines.end()) return lines;
   const auto elected = std::find_if(std::make_reverse_iterator(fault), lines.rend(), is_election);
@@ -314,8 +313,9 @@ std::vector<TraceLine> from_first_fault(const std::vector<RequestMatcher>& match
   }
   kept.push_back(*fault);
   kept.insert(kept.end(), effects.begin(), effects.end());
-  kept.insert(kept.end(), fault + 1, lines.end());
-  return kept;
+  lines.erase(lines.begin(), fault + 1);
+  lines.insert(lines.begin(), kept.begin(), kept.end());
+  return lines;
 }
 
 // Returns the events from which a short chain of messages and disk calls leads to one of `roots`.
@@ -343,6 +343,7 @@ std::vector<WeighedLine> weighed(std::vector<TraceLine> lines, const Story& stor
       changes.emplace(state.event, Who::node(state.host + 1));
   }
   std::vector<WeighedLine> all;
+  all.reserve(lines.size());
   for (TraceLine& line : lines) {
     const bool is_named = line.mark != TraceLine::Mark::kNone || mentions_request(matchers, line);
     // Such lines tell what a fault has damaged, and why a node stops.
@@ -434,8 +435,7 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
                    size_t line_count_max) {
   Outline outline;
   if (!result.violation && !subject.outlines_passing_runs) {
-    outline.lines = story.lines();
-    std::erase_if(outline.lines, [](const TraceLine& line) { return !is_key_event(line); });
+    outline.lines = story.lines_with(is_key_event);
     return outline;
   }
   if (subject.outline != nullptr) {
@@ -448,16 +448,15 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
   if (!is_stall) sides = sides_of(*result.violation, story);
   std::vector<uint64_t> roots = root_events(result, story);
   for (const TraceLine& side : sides) roots.push_back(side.event);
-  std::vector<TraceLine> causal_lines = story.lines_leading_to(roots);
-  // Messages without an effect explain only why nothing happens.
-  std::erase_if(causal_lines, [&](const TraceLine& line) {
-    return !is_stall && line.is_idle() && line.event != result.violation->event;
-  });
-  add_silent_faults(story, causal_lines);
   std::vector<RequestMatcher> matchers = request_matchers(result, story);
-  std::erase_if(causal_lines, [&](const TraceLine& line) {
-    return is_commit(line) && !mentions_request(matchers, line);
-  });
+  std::vector<TraceLine> causal_lines =
+      story.lines_with([&, is_cause = story.leads_to(roots)](const TraceLine& line) {
+        // Messages without an effect explain only why nothing happens.
+        return is_cause(line) &&
+               (is_stall || !line.is_idle() || line.event == result.violation->event) &&
+               (!is_commit(line) || mentions_request(matchers, line));
+      });
+  add_silent_faults(story, causal_lines);
   for (const TraceLine& side : sides) {
     matchers.push_back({"", 0, 0, side.event});
     // The trace need not have a line for this moment.
@@ -472,13 +471,15 @@ Outline outline_of(const Subject& subject, const RunResult& result, const Story&
     }
   }
   if (!mark_answers(result, causal_lines)) mark_failed_step(result, causal_lines);
-  outline.lines = from_first_fault(matchers, causal_lines);
+  const size_t causal_count = causal_lines.size();
+  outline.lines = from_first_fault(matchers, std::move(causal_lines));
   const size_t relevant_count = outline.lines.size();
   if (line_count_max > 0) {
     const std::set<uint64_t> direct = is_stall ? std::set<uint64_t>() : direct_causes(story, roots);
-    outline.lines = shortened(weighed(outline.lines, story, matchers, direct), line_count_max);
+    outline.lines =
+        shortened(weighed(std::move(outline.lines), story, matchers, direct), line_count_max);
   }
-  outline.heading = heading_for(causal_lines.size(), relevant_count, outline.lines.size());
+  outline.heading = heading_for(causal_count, relevant_count, outline.lines.size());
   return outline;
 }
 

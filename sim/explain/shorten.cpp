@@ -72,7 +72,8 @@ std::vector<bool> choose(const std::vector<WeighedLine>& lines, size_t line_coun
   };
   take(WeighedLine::kOrdinary, kLastLineCount);
   take(WeighedLine::kNamed, SIZE_MAX);
-  take(WeighedLine::kKey, count + std::max(kKeyLineCountMin, line_count_max / 2));
+  take(WeighedLine::kKey,
+       count + std::max(std::min(kKeyLineCountMin, line_count_max), line_count_max / 2));
   take(WeighedLine::kDirect, line_count_max);
   take(WeighedLine::kOrdinary, line_count_max);
   return is_chosen;

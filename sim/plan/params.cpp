@@ -442,6 +442,13 @@ Params draw_params(uint64_t seed, Params::Level level, int64_t groups) {
   return params;
 }
 
+void fit_event_limit_to_duration(Params& params) {
+  constexpr int64_t kLimitMax = 1'000'000'000;  // as in scenario.proto
+  const int64_t idle_events_per_ms = std::max<int64_t>(5, params.nodes() * params.groups());
+  params.set_event_count_max(std::max(
+      params.event_count_max(), std::min(kLimitMax, idle_events_per_ms * params.duration_ms())));
+}
+
 void fit_to_larger_state(Params& params) {
   constexpr int64_t kBytesOfTenEntries = 300;
   Params::Raft& raft = *params.mutable_raft();

@@ -19,6 +19,10 @@ Params calm_params();
 // result. If `groups` is 1, the seed may choose more groups at the server level.
 Params draw_params(uint64_t seed, Params::Level level = Params::NODE, int64_t groups = 1);
 
+// Raises event_count_max for a long run, because heartbeats and attempts to connect keep their
+// pace.
+void fit_event_limit_to_duration(Params& params);
+
 // Makes the nodes take snapshots less often, if sending large snapshots would slow down the
 // simulation too much. Call this for every state machine except the default one, which stores
 // counters. The others have larger snapshots.

@@ -384,6 +384,8 @@ std::string plan_run(const Subject& subject, Scenario scenario, const Params& as
     part = {"params", -1, error.substr(0, error.find(' '))};
     return error;
   }
+  if (scenario.params().has_duration_ms() && !scenario.params().has_event_count_max())
+    fit_event_limit_to_duration(spec.params);
   spec.plan = planner.draw_faults(subject, scenario, seed, spec.params);
   spec.strategies = planner.strategies(subject, scenario, seed);
   // If a fault turns out to be invalid, we want to show the user where it was defined. So we

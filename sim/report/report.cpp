@@ -49,6 +49,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <deque>
 #include <map>
 #include <optional>
 #include <sstream>
@@ -133,7 +134,6 @@ class Report {
         story_(world.story()),
         chronicle_(world.chronicle()),
         lines_(story_.lines()) {
-    split_into_pieces(/*folds=*/false, lines_);
     choose_events();
     outline_ = result.violation || spec_.subject.outlines_passing_runs
                    ? outline_of(spec_.subject, result_, story_, kOutlineCountMax).lines
@@ -211,7 +211,7 @@ class Report {
       for (std::string& part : parts) std::ranges::replace(part, '\t', ' ');
       texts_.append(fmt::to_string(fmt::join(parts, "\t")), row_);
     };
-    const std::vector<TraceLine> lines = visible_rows(lines_);
+    const std::vector<TraceLine> lines = visible_lines();
     append_rows("lines", lines, write_line);
     append_programs(lines);
     append_rows("outline", outline_, write_line);
@@ -290,11 +290,21 @@ class Report {
   // A long run has too many events for the HTML report. So the report shows only the range from
   // first_event_ to last_event_. This function removes all rows outside that range.
   template <class Row>
-  std::vector<Row> visible_rows(std::vector<Row> rows) const {
-    std::erase_if(rows, [this](const Row& row) {
-      return row.event < first_event_ || row.event > last_event_;
-    });
+  std::vector<Row> visible_rows(const std::vector<Row>& all) const {
+    std::vector<Row> rows;
+    std::ranges::copy_if(all, std::back_inserter(rows),
+                         [this](const Row& row) { return is_visible(row.event); });
     return rows;
+  }
+
+  bool is_visible(uint64_t event) const { return event >= first_event_ && event <= last_event_; }
+
+  std::vector<TraceLine> visible_lines() const {
+    std::vector<TraceLine> lines = story_.lines_with(
+        [this](const TraceLine& line) { return is_visible(line.event) || !line.pieces.empty(); });
+    split_into_pieces(/*folds=*/false, lines);
+    std::erase_if(lines, [this](const TraceLine& line) { return !is_visible(line.event); });
+    return lines;
   }
 
   // Returns the node states to show in the HTML report.
@@ -304,11 +314,11 @@ class Report {
     // The report may begin in the middle of the run, so include each node's state at that point.
     // Otherwise the report would show nothing about a node until its state changes.
     for (uint32_t host = 0; host < spec_.params.nodes(); ++host) {
-      std::optional<State> before;
+      const State* before = nullptr;
       for (const State& state : all) {
-        if (state.host == host && state.event < first_event_) before = state;
+        if (state.host == host && state.event < first_event_) before = &state;
       }
-      if (before) states.push_back(*before);
+      if (before != nullptr) states.push_back(*before);
     }
     const std::vector<State> later = visible_rows(all);
     states.insert(states.end(), later.begin(), later.end());
@@ -460,7 +470,7 @@ class Report {
   const RunResult& result_;
   const Story& story_;
   const Chronicle& chronicle_;
-  std::vector<TraceLine> lines_;
+  const std::deque<TraceLine>& lines_;
   std::vector<TraceLine> outline_;
   // The page contains the events from first_event_ to last_event_.
   uint64_t first_event_ = 1;

@@ -139,9 +139,9 @@ class UsualSteps {
 
  private:
   void shrink_thoroughly(const RunRecord& record) {
-    if (is_server_level(best_.params)) cut_server_run(record);
-    const bool has_changed = find_smaller_run() || is_server_level(best_.params);
-    replace_random_with_recorded(has_changed ? shrinker_.record_best() : record);
+    make_large_cuts(record);
+    find_smaller_run();
+    replace_random_with_recorded(shrinker_.record_best());
     if (is_server_level(best_.params)) restage_culprits();
     reduce_nodes(kReseedCount);
     trim_start_and_end();
@@ -156,14 +156,21 @@ class UsualSteps {
     }
   }
 
-  // Runs of servers cost too much to search for others at once. These cuts need no luck, and make
-  // all later steps cheaper.
-  void cut_server_run(const RunRecord& record) {
+  // These cuts come first, because they need no luck, make all later steps cheaper, and leave a
+  // useful result if the time is short.
+  void make_large_cuts(const RunRecord& record) {
     step_ = "trim the run";
     accept_change([&](RunSpec& spec) { keep_begun_faults(spec, record, failed_at_ms()); });
     const int64_t end_ms = std::min(failed_at_ms(), best_.params.duration_ms());
     accept_change([&](RunSpec& spec) { spec.params.set_duration_ms(end_ms); });
-    // Most failures need neither the ordinary clients, nor those beside them.
+    if (is_server_level(best_.params)) remove_server_clients();
+    // restage_culprits() removes more with fewer runs.
+    if (!is_server_level(best_.params) || !culprits_period(best_result_))
+      reduce_faults(Thoroughness::kCoarse);
+  }
+
+  // Most failures of servers need neither the ordinary clients, nor those beside them.
+  void remove_server_clients() {
     step_ = "remove clients";
     if (best_.operations.empty()) accept_change(leave_out_clients);
     using Server = Params::Server;
@@ -173,7 +180,6 @@ class UsualSteps {
           &Server::clear_tallyctl_ms}) {
       accept_change([&](RunSpec& spec) { (spec.params.mutable_server()->*clear)(); });
     }
-    if (!culprits_period(best_result_)) reduce_faults(Thoroughness::kCoarse);
   }
 
   // The requests that the verdict names rarely need what happened long before or after them. A run
@@ -238,10 +244,9 @@ class UsualSteps {
   }
 
   // Tries to replace the failing run with a much shorter random run that has the same failure.
-  // Returns false if it finds none.
-  bool find_smaller_run() {
+  void find_smaller_run() {
     step_ = "try other seeds";
-    if (!is_random()) return false;
+    if (!is_random()) return;
     // A bug that appeared in a long run can usually appear in a short one too, with a lucky seed.
     // So try a few short durations, each with hundreds of seeds. This is much faster than removing
     // operations one by one.
@@ -249,7 +254,7 @@ class UsualSteps {
       RunSpec smaller = best_;
       Params& params = smaller.params;
       const int64_t duration_ms = timeouts * params.raft().election_timeout_ms();
-      if (2 * duration_ms > params.duration_ms()) return false;
+      if (2 * duration_ms > params.duration_ms()) return;
       params.set_duration_ms(duration_ms);
       Params::Workload& workload = *params.mutable_workload();
       const int64_t lanes = workload.clients() * workload.pipeline();
@@ -267,10 +272,9 @@ class UsualSteps {
         if (event_count_ >= last_event || shrinker_.is_out_of_time()) break;
         smaller.plan = best_.subject.planner->draw_faults(best_.subject, {}, smaller.seed, params);
         smaller.healed = draw_healed(smaller.seed, params);
-        if (accept(smaller)) return true;
+        if (accept(smaller)) return;
       }
     }
-    return false;
   }
 
   // ---- Recording what a random run did, so that we can edit and replay it

@@ -2,8 +2,9 @@
 // smaller run still fails with the same fingerprint: the same oracle reports that the same rule was
 // broken.
 //
-// A subject may have steps of its own. Usually, shrinking first looks for another random run that
-// fails in the same way and is much smaller. If it finds one, it continues with that run. Then it
+// A subject may have steps of its own. Usually, shrinking first ends the run at the failure, and
+// removes large groups of faults. It looks for another random run that fails in the same way and is
+// much smaller. If it finds one, it continues with that run. Then it
 // replaces everything random or conditional with lists of what really happened in the run: the
 // noise (such as lost messages), the operations of clients, and the times at which faults began.
 // After that, it repeats the following steps until none of them helps any more:

@@ -156,6 +156,8 @@ void FaultRunner::begin(size_t position) {
                                state.targets, state.peers, unaffected)});
   }
   state.begun = true;
+  if (!traits_of(fault.kind()).is_instant || has_end(fault) || takes_down(fault))
+    in_force_.insert(position);
   state.begun_at = env_.queue.now();
   has_begun_ = true;
   if (fault.kind() == DISK_FULL) {
@@ -206,7 +208,7 @@ void FaultRunner::count_fired(size_t position) {
       env_.plan[position].trigger().after_ms() == 0) {
     steps_.count_fault(*state.passage, kind);
   }
-  for (size_t other = 0; other < fault_states_.size(); ++other) {
+  for (const size_t other : in_force_) {
     const Fault& fault = env_.plan[other];
     // True if `fault` is active now. Faults without a duration, such as clock jumps, never count as
     // active, because they are over at once.
@@ -287,6 +289,7 @@ void FaultRunner::end(size_t position) {
   FaultState& state = fault_states_[position];
   if (stopped_ || !state.begun || state.ended_at) return;
   state.ended_at = env_.queue.now();
+  if (!fault.permanent()) in_force_.erase(position);
   record_affected_hosts(state);
   if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
   if (env_.narrator.is_enabled()) {
@@ -317,7 +320,8 @@ void FaultRunner::stop() {
     if (state.armed) cancel_fault(position, "before healing");
     const bool waits = state.begun && traits_of(env_.plan[position].kind()).waits_for_call;
     if (waits && !state.hit) ++no_effect_count_;
-    if (env_.story != nullptr) env_.story->end_fault(position, env_.queue.now());
+    if (env_.story != nullptr && in_force_.contains(position))
+      env_.story->end_fault(position, env_.queue.now());
     for (const uint32_t number : state.targets) {
       if (acts_on(position, number))
         env_.cluster.end_fault(env_.plan[position], *env_.hosts[number]);
@@ -616,7 +620,7 @@ void FaultRunner::release_host(const Fault& fault, Host& host) {
   if (restored) ++fired_[OLD_COPY];
   if (restored || takes_down(fault) || traits_of(fault.kind()).waits_for_call) start_node(host);
   if (fault.kind() != PAUSE) return;
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (const size_t position : in_force_) {
     if (env_.plan[position].kind() == PAUSE && acts_on(position, host.number())) return;
   }
   host.resume();
@@ -649,7 +653,7 @@ bool FaultRunner::keeps_host_down(size_t position, uint32_t number) const {
 void FaultRunner::set_disk_faults(Host& host) {
   Host::DiskFaults faults;
   Host::CrashPoints points;
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (const size_t position : in_force_) {
     const Fault& fault = env_.plan[position];
     const FaultState& state = fault_states_[position];
     const bool stays = fault.permanent() && state.begun;
@@ -682,7 +686,7 @@ void FaultRunner::set_disk_faults(Host& host) {
 void FaultRunner::start_node(Host& host) {
   if (host.state() != Host::State::kDown || host.is_backing_off()) return;
   if (absence_.kind() == KILL && contains(absent_, host.number())) return;
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (const size_t position : in_force_) {
     if (keeps_host_down(position, host.number())) return;
   }
   // The node may have gone down in this very event.
@@ -712,7 +716,7 @@ void FaultRunner::on_start_event(Host& host) {
 
 void FaultRunner::count_failed_sync(const Host& host) {
   if (host.disk().sync_fails()) return;
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (const size_t position : in_force_) {
     if (env_.plan[position].kind() != SYNC_FAILS || !acts_on(position, host.number())) continue;
     if (!std::exchange(fault_states_[position].hit, true)) count_fired(position);
   }
@@ -726,7 +730,7 @@ void FaultRunner::handle_node_exit(Host& host, Host::ExitReason reason) {
       env_.queue.now(), Who::node(host.id().value()),
       reason == Host::ExitReason::kCrashPoint ? "loses power during disk I/O" : host.exit_text());
   if (reason == Host::ExitReason::kCrashPoint) trace_undone_names(host);
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (const size_t position : in_force_) {
     const Fault& fault = env_.plan[position];
     if (fault_states_[position].hit || !acts_on(position, host.number())) continue;
     const bool at_point = fault.kind() == CRASH_POINT && reason == Host::ExitReason::kCrashPoint &&

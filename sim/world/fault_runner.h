@@ -64,7 +64,8 @@ class FaultRunner {
   void end(size_t position);
   // Call this for each trace event that a node reports, because such an event can trigger a fault.
   void on_note(const Host& host, NoteKind kind, NodeId peer) {
-    if (note_waiter_counts_[static_cast<size_t>(kind)] > 0) count_note(host, kind, peer);
+    open_windows();
+    if (!note_waiters_[static_cast<size_t>(kind)].empty()) count_note(host, kind, peer);
   }
   // Call this before a node changes its disk, and after its other steps. Returns true if a fault
   // begins at this very time, for which the node should wait if it can.
@@ -72,7 +73,8 @@ class FaultRunner {
   // Call this after each event of the run. Schedules the faults whose conditions became true in
   // this event.
   void after_event() {
-    if (condition_waiter_count_ > 0) check_conditions();
+    open_windows();
+    if (!state_waiters_.empty()) check_conditions();
     if (!due_faults_.empty()) schedule_due_faults();
     if (!exposures_.empty()) count_felt_faults();
     if (env_.network.has_affected_messages()) trace_affected_messages();
@@ -146,6 +148,7 @@ class FaultRunner {
   struct FaultState {
     // True while the fault is waiting for the condition that starts it, such as "node 2 leads".
     bool armed = false;
+    size_t armed_as = 0;  // the first one is 1
     bool begun = false;
     std::optional<VirtualTime> ended_at;
     // For a fault of kind FLAP, which cuts links and restores them again and again: true while its
@@ -185,6 +188,11 @@ class FaultRunner {
 
   // ---- Deciding when a fault begins and which hosts it affects (defined in fault_triggers.cpp)
   void schedule_fault(size_t position, VirtualTime origin);
+  void open_windows() {
+    while (!early_.empty() && early_.begin()->first <= env_.queue.now())
+      begin_to_wait(early_.extract(early_.begin()).mapped());
+  }
+  void begin_to_wait(size_t position);
   void count_note(const Host& host, NoteKind kind, NodeId peer);
   void check_conditions();
   bool is_condition_met(size_t position);
@@ -224,16 +232,19 @@ class FaultRunner {
   const Env env_;
   // The state of each fault, indexed by its position in the plan.
   std::vector<FaultState> fault_states_;
-  // How many faults are waiting for each kind of event, such as "became leader". Lets us quickly
-  // skip events that no fault needs.
-  std::array<uint32_t, kNoteCount> note_waiter_counts_{};
-  // The number of faults that are waiting for the cluster to reach a certain state, such as "node 2
-  // leads". While it is above 0, their conditions are checked after each event of the run.
-  size_t condition_waiter_count_ = 0;
+  // So that an event costs no more in a long plan, these list only the faults that it can concern,
+  // by their positions. First those that have begun, and may still act on a host or a link.
+  std::set<size_t> in_force_;
+  // The armed faults whose Trigger.from_ms has not come, by that time.
+  std::multimap<VirtualTime, size_t> early_;
+  // The other armed faults wait for a note, for a state such as "node 2 leads", or for a step.
+  std::array<std::set<size_t>, kNoteCount> note_waiters_;
+  std::set<size_t> state_waiters_;
+  std::vector<size_t> step_waiters_;
+  size_t armed_count_ = 0;
   // The faults whose start condition, such as "a leader is elected", has just become true. They
   // have not been scheduled yet. Each element is an index into the list of planned faults.
   std::vector<size_t> due_faults_;
-  std::vector<size_t> step_waiters_;  // the positions of the faults that wait for a step
   StepCounts steps_;
   std::vector<uint32_t> absent_;  // see take_away()
   Fault absence_;

@@ -11,6 +11,7 @@ namespace tally::sim {
 
 bool FaultRunner::on_step(const Host& host, const NodeStep& step) {
   if (stopped_) return false;
+  open_windows();
   const StepCounts::Passage passage =
       steps_.pass(host.number(), step, (env_.queue.now() - step_origin_) / ms(1),
                   env_.queue.now() < start_ends_at_);

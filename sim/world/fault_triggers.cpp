@@ -44,33 +44,43 @@ void FaultRunner::schedule_fault(size_t position, VirtualTime origin) {
     return env_.queue.push(at, EventKind::kFault, 0, position);
   }
   state.armed = true;
-  if (trigger.when().has_note()) {
-    const NoteSeen& note = trigger.when().note();
-    state.note = parse_note_kind(note.name());
-    state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, note.count()));
-    ++note_waiter_counts_[static_cast<size_t>(*state.note)];
-  } else if (trigger.when().has_step()) {
-    state.notes_left = static_cast<uint64_t>(std::max<int64_t>(1, trigger.when().step().count()));
+  state.armed_as = ++armed_count_;
+  const Condition& when = trigger.when();
+  if (when.has_note()) state.note = parse_note_kind(when.note().name());
+  state.notes_left = static_cast<uint64_t>(
+      std::max<int64_t>(1, when.has_note() ? when.note().count() : when.step().count()));
+  // Random resets take turns from the beginning (see on_step()).
+  if (env_.plan[position].one_connection() && when.has_step()) return begin_to_wait(position);
+  early_.emplace(origin + ms(trigger.from_ms()), position);
+}
+
+void FaultRunner::begin_to_wait(size_t position) {
+  const FaultState& state = fault_states_[position];
+  if (!state.armed) return;
+  if (state.note) {
+    note_waiters_[static_cast<size_t>(*state.note)].insert(position);
+  } else if (env_.plan[position].trigger().when().has_step()) {
     // Dealt crashes ask last, because they take only the steps that no other crash has taken.
-    const auto is_dealt = [&](size_t one) { return dealt_turn_of(env_.plan[one]).has_value(); };
-    step_waiters_.insert(
-        is_dealt(position) ? step_waiters_.end() : std::ranges::find_if(step_waiters_, is_dealt),
-        position);
+    const auto turn_of = [&](size_t one) {
+      return std::pair(dealt_turn_of(env_.plan[one]).has_value(), fault_states_[one].armed_as);
+    };
+    step_waiters_.insert(std::ranges::upper_bound(step_waiters_, turn_of(position), {}, turn_of),
+                         position);
   } else {
-    ++condition_waiter_count_;
+    state_waiters_.insert(position);
   }
 }
 
 // Called when a node reports an event, such as becoming leader. Counts it for faults like "crash
 // after the third election".
 void FaultRunner::count_note(const Host& host, NoteKind kind, NodeId peer) {
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  const std::set<size_t>& waiters = note_waiters_[static_cast<size_t>(kind)];
+  for (auto next = waiters.begin(); next != waiters.end();) {
+    const size_t position = *next++;
     FaultState& state = fault_states_[position];
-    if (!state.armed || state.note != kind) continue;
     const Trigger& trigger = env_.plan[position].trigger();
     const NoteSeen& note = trigger.when().note();
     if (note.has_node() && host.id().value() != static_cast<uint64_t>(note.node())) continue;
-    if (env_.queue.now() < state.origin + ms(trigger.from_ms())) continue;
     if (trigger.has_deadline_ms() && env_.queue.now() > state.origin + ms(trigger.deadline_ms())) {
       continue;
     }
@@ -89,12 +99,10 @@ void FaultRunner::count_note(const Host& host, NoteKind kind, NodeId peer) {
 // function checks the waiting faults after each event.
 void FaultRunner::check_conditions() {
   if (stopped_) return;
-  for (size_t position = 0; position < fault_states_.size(); ++position) {
+  for (auto next = state_waiters_.begin(); next != state_waiters_.end();) {
+    const size_t position = *next++;
     const FaultState& state = fault_states_[position];
-    if (!state.armed || state.note) continue;
     const Trigger& trigger = env_.plan[position].trigger();
-    if (trigger.when().has_step()) continue;
-    if (env_.queue.now() < state.origin + ms(trigger.from_ms())) continue;
     if (trigger.has_deadline_ms() && env_.queue.now() > state.origin + ms(trigger.deadline_ms())) {
       cancel_fault(position, "by its deadline");
     } else if (is_condition_met(position)) {
@@ -122,11 +130,9 @@ void FaultRunner::schedule_due_faults() {
 void FaultRunner::disarm(size_t position) {
   FaultState& state = fault_states_[position];
   state.armed = false;
-  if (state.note) {
-    --note_waiter_counts_[static_cast<size_t>(*state.note)];
-  } else if (std::erase(step_waiters_, position) == 0) {
-    --condition_waiter_count_;
-  }
+  if (state.note) note_waiters_[static_cast<size_t>(*state.note)].erase(position);
+  state_waiters_.erase(position);
+  std::erase(step_waiters_, position);
 }
 
 // Cancels a fault whose condition has not become true in time. `reason` names the time limit for

@@ -38,8 +38,9 @@ void Story::begin_event(const Event& event, uint64_t origin) {
   record.origin = origin;
   if (is_host_event(event.kind) || event.kind == EventKind::kSegment) record.endpoint = event.who;
   if (is_client_event(event.kind)) record.endpoint = host_count_ + event.who;
-  if (origin > 0) record.causes.push_back(origin);
-  events_.push_back(std::move(record));
+  record.first_cause = causes_.size();
+  if (origin > 0) causes_.push_back(origin);
+  events_.push_back(record);
   if (events_.back().endpoint != kNoEndpoint) link_to_previous_event(events_.back().endpoint);
 }
 
@@ -47,7 +48,7 @@ void Story::begin_event(const Event& event, uint64_t origin) {
 // earlier event may have caused it.
 void Story::link_to_previous_event(uint32_t endpoint) {
   uint64_t& last = last_events_[endpoint];
-  if (last > 0 && last < events_.size()) events_.back().causes.push_back(last);
+  if (last > 0 && last < events_.size()) causes_.push_back(last);
   last = events_.size();
 }
 
@@ -57,7 +58,7 @@ void Story::mark_host_affected(uint32_t host) {
 
 void Story::add_line(TraceLine line) {
   line.event = events_.size();
-  if (!events_.empty()) events_.back().lines.push_back(std::move(line));
+  if (!events_.empty()) lines_.push_back(std::move(line));
 }
 
 void Story::add_message(Message message) {
@@ -137,47 +138,43 @@ void Story::record_log_entries(uint32_t host, const NodeStatus& status,
 }
 
 void Story::end_fault(size_t position, VirtualTime at) {
-  for (FaultSpan& fault : faults_) {
-    if (fault.position == position && !fault.end) fault.end = at;
-  }
+  const auto fault = std::find_if(faults_.rbegin(), faults_.rend(),
+                                  [&](const FaultSpan& one) { return one.position == position; });
+  if (fault != faults_.rend() && !fault->end) fault->end = at;
 }
 
-std::vector<TraceLine> Story::lines() const {
-  std::vector<TraceLine> all;
-  for (const EventRecord& event : events_) {
-    all.insert(all.end(), event.lines.begin(), event.lines.end());
+std::vector<TraceLine> Story::lines_with(const LineFilter& matches) const {
+  std::vector<const TraceLine*> found;
+  for (const TraceLine& line : lines_) {
+    if (matches(line)) found.push_back(&line);
   }
-  return all;
+  std::vector<TraceLine> copies;
+  copies.reserve(found.size());
+  for (const TraceLine* line : found) copies.push_back(*line);
+  return copies;
 }
 
-std::vector<TraceLine> Story::lines_leading_to(const std::vector<uint64_t>& events) const {
+Story::LineFilter Story::leads_to(const std::vector<uint64_t>& events) const {
   std::vector<bool> is_ancestor(events_.size() + 1, false);
-  std::vector<uint64_t> to_visit;
   for (const uint64_t event : events) {
-    if (event > 0 && event <= events_.size()) to_visit.push_back(event);
+    if (event <= events_.size()) is_ancestor[event] = true;
   }
-  while (!to_visit.empty()) {
-    const uint64_t event = to_visit.back();
-    to_visit.pop_back();
-    if (is_ancestor[event]) continue;
-    is_ancestor[event] = true;
-    for (const uint64_t cause : events_[event - 1].causes) to_visit.push_back(cause);
+  // A cause comes before its effect.
+  for (size_t event = events_.size(), end = causes_.size(); event > 0; --event) {
+    const size_t begin = events_[event - 1].first_cause;
+    for (size_t i = begin; is_ancestor[event] && i < end; ++i) is_ancestor[causes_[i]] = true;
+    end = begin;
   }
-  std::vector<TraceLine> lines;
-  for (uint64_t event = 1; event <= events_.size(); ++event) {
-    if (!is_ancestor[event]) continue;
-    const std::vector<TraceLine>& told = events_[event - 1].lines;
-    lines.insert(lines.end(), told.begin(), told.end());
-  }
-  return lines;
+  return [is_ancestor = std::move(is_ancestor)](const TraceLine& line) -> bool {
+    return is_ancestor[line.event];
+  };
 }
 
-std::vector<uint64_t> Story::events_with(
-    const std::function<bool(const TraceLine&)>& matches) const {
+std::vector<uint64_t> Story::events_with(const LineFilter& matches) const {
   std::vector<uint64_t> events;
-  for (uint64_t event = 1; event <= events_.size(); ++event) {
-    const std::vector<TraceLine>& lines = events_[event - 1].lines;
-    if (std::any_of(lines.begin(), lines.end(), matches)) events.push_back(event);
+  for (const TraceLine& line : lines_) {
+    if ((events.empty() || events.back() != line.event) && matches(line))
+      events.push_back(line.event);
   }
   return events;
 }

@@ -16,6 +16,7 @@
 
 #include <array>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <optional>
 #include <string>
@@ -161,18 +162,19 @@ class Story {
   const std::vector<FaultSpan>& faults() const { return faults_; }
   const std::vector<LogEntry>& log_entries() const { return log_entries_; }
   const std::vector<Request>& requests() const { return requests_; }
-  // Returns all lines of the trace.
-  std::vector<TraceLine> lines() const;
-  // Returns the part of the trace that shows `events` and everything that led to them, oldest line
-  // first.
-  std::vector<TraceLine> lines_leading_to(const std::vector<uint64_t>& events) const;
+  // All lines of the trace. A long run has millions, so callers copy only those that they need.
+  const std::deque<TraceLine>& lines() const { return lines_; }
+  using LineFilter = std::function<bool(const TraceLine&)>;
+  std::vector<TraceLine> lines_with(const LineFilter& matches) const;
+  // Returns a filter for the part of the trace that shows `events` and everything that led to them.
+  LineFilter leads_to(const std::vector<uint64_t>& events) const;
   // Returns the event that has scheduled this one, for example by sending a message, or 0.
   uint64_t origin_of(uint64_t event) const { return events_[event - 1].origin; }
   // Returns the number of the event that happened on this client exactly at the time `at`, or 0 if
   // there is none. If there are several, returns the last one.
   uint64_t client_event_at(uint32_t client, VirtualTime at) const;
   // Returns the numbers of the events that have a line which `matches`.
-  std::vector<uint64_t> events_with(const std::function<bool(const TraceLine&)>& matches) const;
+  std::vector<uint64_t> events_with(const LineFilter& matches) const;
   // The result has one element for each host, and then one for each client. Each element is the
   // number of the last event that happened there, or 0 if none did.
   const std::vector<uint64_t>& last_events() const { return last_events_; }
@@ -183,9 +185,8 @@ class Story {
     VirtualTime at;
     uint32_t endpoint = 0;
     uint64_t origin = 0;
-    // The numbers of the events that led directly to this event.
-    std::vector<uint64_t> causes;
-    std::vector<TraceLine> lines;
+    // Where the numbers of the events that led directly to this one begin in causes_.
+    size_t first_cause = 0;
   };
 
   void link_to_previous_event(uint32_t endpoint);
@@ -193,7 +194,9 @@ class Story {
 
   const uint32_t host_count_;
   // All events so far. The event with number N is at position N - 1.
-  std::vector<EventRecord> events_;
+  std::deque<EventRecord> events_;
+  std::deque<uint64_t> causes_;
+  std::deque<TraceLine> lines_;
   // The number of the latest event on each host and each client, or 0 if there has been none. The
   // hosts come first in the vector, followed by the clients.
   std::vector<uint64_t> last_events_;

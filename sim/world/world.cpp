@@ -149,17 +149,34 @@ void World::step(const Event& event) {
   if (!dispatch(event)) return;
   faults_.after_event();
   cluster_->after_event();
-  if (event_count_ >= static_cast<uint64_t>(spec_.params.event_count_max())) {
-    const std::string text = fmt::format(
-        "the run has not ended after {} events; if it is just long and "
-        "not stuck, raise the limit with --set event_count_max=N",
-        event_count_);
-    cluster_->on_breakdown(text);
-    oracles_.violate(Oracle::kHang, "the run has too many events", text);
-  }
+  const auto limit = static_cast<uint64_t>(spec_.params.event_count_max());
+  if (event_count_ == limit - limit / 10) answers_before_last_tenth_ = clients_.counts().ok;
+  if (event_count_ >= limit) end_at_event_limit();
+  if (on_progress_) on_progress_(event_count_);
   if (!network_.codec_error().empty()) {
     oracles_.violate(Oracle::kCodec, "the wire codec failed", network_.codec_error());
   }
+}
+
+// A run whose last events still serve its clients at a usual cost is merely long.
+void World::end_at_event_limit() {
+  constexpr uint64_t kAnswerCountMin = 1000;
+  constexpr uint64_t kEventsPerAnswerMax = 200;
+  const uint64_t answer_count = clients_.counts().ok - answers_before_last_tenth_;
+  if (!is_over() &&
+      answer_count >= std::max(kAnswerCountMin, event_count_ / 10 / kEventsPerAnswerMax)) {
+    is_too_long_ = true;
+    return oracles_.give_up(fmt::format(
+        "the run has reached its limit of {} events after {} ms, while its clients were still "
+        "getting answers; raise the limit with --set event_count_max=N",
+        event_count_, queue_.now().time_since_epoch() / ms(1)));
+  }
+  const std::string text = fmt::format(
+      "the run has not ended after {} events; if it is just long and "
+      "not stuck, raise the limit with --set event_count_max=N",
+      event_count_);
+  cluster_->on_breakdown(text);
+  oracles_.violate(Oracle::kHang, "the run has too many events", text);
 }
 
 // Gives the network and the hosts a new random seed in the middle of the run. From here on, the run
@@ -369,7 +386,8 @@ RunResult World::result_of_failed_check(const std::string& message) {
 
 void World::give_verdict(const std::optional<Violation>& violation) {
   if (oracles_.limit()) {
-    result_.set_verdict(RunResult::Verdict::kUnsupported, *oracles_.limit());
+    using enum RunResult::Verdict;
+    result_.set_verdict(is_too_long_ ? kUndecided : kUnsupported, *oracles_.limit());
   } else if (violation) {
     result_.set_violation(*violation);
   }

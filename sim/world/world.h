@@ -47,6 +47,10 @@ class World {
   // Makes a paused run go on as `spec`.
   // REQUIRES: last_common_stage(spec(), spec) is at least the stage at which the run is paused.
   void switch_to(const RunSpec& spec);
+  // `reader` is called after each event, with its number. It must not change the run.
+  void set_progress_reader(std::function<void(uint64_t)> reader) {
+    on_progress_ = std::move(reader);
+  }
   const RunSpec& spec() const { return spec_; }
   VirtualTime now() const { return queue_.now(); }
   // If RunSpec::explain is true, the simulator records all events and their causes. This function
@@ -68,6 +72,7 @@ class World {
  private:
   // ---- world.cpp: the main loop, and the result
   void step(const Event& event);
+  void end_at_event_limit();
   void redraw();
   bool dispatch(const Event& event);
   void dispatch_to_host(const Event& event);
@@ -105,6 +110,9 @@ class World {
   bool has_started_ = false;
   std::optional<Event> paused_at_;
   uint64_t event_count_ = 0;
+  uint64_t answers_before_last_tenth_ = 0;  // of the events that Params.event_count_max allows
+  bool is_too_long_ = false;
+  std::function<void(uint64_t)> on_progress_;
   volatile uint64_t running_event_ = 0;
   // The current event, described as text. Filled only if the user wants the events written to a
   // file, to compare two runs.

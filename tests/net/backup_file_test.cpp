@@ -34,16 +34,34 @@ std::string joined(const std::vector<std::string>& parts) {
 
 TEST(BackupFile, IsReadAsItWasWritten) {
   const std::string file = joined(blocks());
-  const Backup backup = read_backup(file);
+  std::vector<std::string> data[2];
+  const Backup backup = read_backup(
+      file, [&](size_t group, std::string_view part) { data[group].emplace_back(part); });
   ASSERT_EQ(backup.error, "");
+  EXPECT_EQ(backup.bytes, file.size());
   EXPECT_EQ(backup.cluster, "tally");
   EXPECT_EQ(backup.seconds_since_1970, 1'700'000'000U);
   ASSERT_EQ(backup.groups.size(), 2U);
   EXPECT_EQ(backup.groups[0].last, kLast);
-  EXPECT_THAT(backup.groups[0].data, ElementsAre("first", "again"));
+  EXPECT_THAT(data[0], ElementsAre("first", "again"));
+  EXPECT_THAT(data[1], ElementsAre("third"));
   EXPECT_EQ(backup.groups[1].name, "metadata");
   EXPECT_EQ(backup.groups[1].kind, "records");
   EXPECT_EQ(backup.groups[1].identity, 8U);
+}
+
+TEST(BackupFile, NothingIsReadBehindADamagedBlock) {
+  const std::vector<std::string> parts = blocks();
+  const std::string beginning = parts[0] + parts[1] + parts[2];
+  uint64_t furthest = 0;
+  const auto read_endless_file = [&](uint64_t offset, size_t length) {
+    furthest = std::max(furthest, offset + length);
+    std::string part = beginning.substr(std::min<size_t>(offset, beginning.size()), length);
+    part.resize(length);
+    return part;
+  };
+  EXPECT_THAT(read_backup(read_endless_file).error, HasSubstr("checksum"));
+  EXPECT_EQ(furthest, beginning.size() + 16);
 }
 
 TEST(BackupFile, EveryCutIsRefusedWithItsPlace) {

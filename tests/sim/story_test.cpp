@@ -48,11 +48,12 @@ TEST(Story, LinesLeadingToAnEventIncludeOnlyItsCauses) {
   // Event 4: a later timer of n3.
   story.begin_event(event(EventKind::kTimer, 2, 4), 0);
   story.add_line({{}, Who::node(3), "n3 goes on"});
-  EXPECT_EQ(texts(story.lines_leading_to({4})), (Texts{"n1 sends", "n3 receives", "n3 goes on"}));
-  EXPECT_EQ(texts(story.lines_leading_to({3})), (Texts{"n1 sends", "n3 receives"}));
-  EXPECT_EQ(texts(story.lines_leading_to({2})), (Texts{"n2 alone"}));
-  EXPECT_EQ(texts(story.lines_leading_to({})), Texts{});
-  EXPECT_EQ(texts(story.lines_leading_to({99})), Texts{});
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({4}))),
+            (Texts{"n1 sends", "n3 receives", "n3 goes on"}));
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({3}))), (Texts{"n1 sends", "n3 receives"}));
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({2}))), (Texts{"n2 alone"}));
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({}))), Texts{});
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({99}))), Texts{});
 }
 
 TEST(Story, AFaultIsACauseOnlyForTheNodesItTargets) {
@@ -62,8 +63,8 @@ TEST(Story, AFaultIsACauseOnlyForTheNodesItTargets) {
   story.add_line({{}, {Who::kFault}, "crash n2"});
   story.begin_event(event(EventKind::kTimer, 0, 2), 0);
   story.begin_event(event(EventKind::kTimer, 1, 3), 0);
-  EXPECT_EQ(texts(story.lines_leading_to({2})), Texts{});
-  EXPECT_EQ(texts(story.lines_leading_to({3})), (Texts{"crash n2"}));
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({2}))), Texts{});
+  EXPECT_EQ(texts(story.lines_with(story.leads_to({3}))), (Texts{"crash n2"}));
 }
 
 TEST(Explain, ShowsEventsAndViolationWithoutChangingTheRun) {
@@ -109,7 +110,7 @@ TEST(Story, AShortenedExplanationKeepsTheLatestFaults) {
   // of a failure, but for a hang it would describe only the end of the run.
   result.violation->oracle = Oracle::kDurability;
   const std::string text = unwrapped_story(explain_text(spec, result, world.story(), 10));
-  EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 50) << text;
+  EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 40) << text;
   EXPECT_NE(text.find("fault 50: "), std::string::npos) << text;
   EXPECT_EQ(text.find("fault 1: "), std::string::npos) << text;
   const std::string all = explain_text(spec, result, world.story(), 0);
@@ -340,7 +341,7 @@ TEST(Explain, FindsTheTimeAtWhichAViolationBecomesVisible) {
   EXPECT_EQ(seen_at({Oracle::kWitness, "", "", 0, {}, {{0, 10, 30, ""}, {0, 20, {}, ""}}}), 30);
   // If the simulator finds a wrong log entry, it must report the time at which this entry was first
   // committed. Look up that time for entry 1 in the run's trace.
-  const std::vector<TraceLine> lines = world.story().lines();
+  const std::vector<TraceLine> lines(world.story().lines().begin(), world.story().lines().end());
   const auto commit = std::find_if(lines.begin(), lines.end(), [](const TraceLine& line) {
     return line.text().find("committed up to 1") != std::string::npos;
   });

@@ -393,6 +393,6 @@ check_bugs_full() { verb_bugs --jobs "$jobs" --ranges 5; }
 check_chaos_full() { verb_chaos; }
 
 check_bench() {
-  bench_parts
+  (verb_bench commands)
   verb_bench
 }

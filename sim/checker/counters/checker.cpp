@@ -11,6 +11,7 @@
 #include "core/check.h"
 #include "sim/checker/counters/load.h"
 #include "sim/checker/counters/monotone.h"
+#include "sim/checker/counters/range.h"
 #include "sim/checker/counters/search.h"
 #include "sim/checker/counters/silent_adds.h"
 #include "sim/checker/orders/budget.h"
@@ -102,7 +103,15 @@ class Judge {
     CounterResult& counter_result = counter_results_[counter];
     counter_result = {};
     checker::Budget budget(options_);
-    if (checker::has_silent_adds(history_, indexes_of(counter))) {
+    const bool has_silent_adds = checker::has_silent_adds(history_, indexes_of(counter));
+    const auto is_unanswered = [&](uint32_t index) {
+      return history_[index].status == Operation::Status::kUnknown;
+    };
+    // If every add has shown its value, the search refutes as quickly, and explains better.
+    if ((has_silent_adds || std::ranges::any_of(indexes_of(counter), is_unanswered)) &&
+        has_answer_out_of_range(history_, indexes_of(counter), options_, counter_result.why)) {
+      counter_result.answer = Answer::kViolation;
+    } else if (has_silent_adds) {
       counter_result.answer = solve_silent_adds(history_, indexes_of(counter), options_, budget,
                                                 counter_result.linearization, counter_result.why);
     } else {

@@ -1,7 +1,5 @@
 #include "sim/checker/counters/silent_adds.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <map>
 #include <tuple>
@@ -78,41 +76,6 @@ class CounterMachine final : public Machine {
   bool can_rise_ = false;
 };
 
-// Finds an answer outside the range that the adds allow: those that returned before it began must
-// count, and those that began before it returned may. This takes O(n log n) time however many
-// outcomes are unknown. Returns the operation, and sets `range`.
-std::optional<uint32_t> find_out_of_range(const CounterMachine& machine, const Problem& problem,
-                                          std::pair<Wide, Wide>& range) {
-  // At equal times, invocations come first, because intervals that touch are concurrent.
-  std::vector<std::tuple<int64_t, bool, uint32_t>> events;
-  for (const Timed& timed : problem.unanswered) events.emplace_back(timed.invoke, false, timed.op);
-  for (const Timed& timed : problem.answered) {
-    events.emplace_back(timed.invoke, false, timed.op);
-    events.emplace_back(timed.ret, true, timed.op);
-  }
-  std::sort(events.begin(), events.end());
-  struct Sums {
-    Wide up = 0;
-    Wide down = 0;
-  };
-  Sums begun;
-  Sums ended;
-  std::vector<Sums> ended_before(machine.traits.size());
-  for (const auto& [time, is_return, number] : events) {
-    const Operation& op = machine.operation(number);
-    if (op.status == Status::kRejected) continue;
-    Sums& sums = is_return ? ended : begun;
-    if (!is_return) ended_before[number] = ended;
-    (delta_of(op) < 0 ? sums.down : sums.up) += delta_of(op);
-    if (!is_return || !shows_value(op)) continue;
-    const Wide first = static_cast<int64_t>(problem.initial);
-    range = {first + ended_before[number].up + begun.down,
-             first + ended_before[number].down + begun.up};
-    if (op.value < range.first || op.value > range.second) return number;
-  }
-  return std::nullopt;
-}
-
 }  // namespace
 
 bool has_silent_adds(const History& history, std::span<const uint32_t> indexes) {
@@ -150,17 +113,6 @@ Answer solve_silent_adds(const History& history, std::span<const uint32_t> index
     return static_cast<uint32_t>(&machine.operation(number) - history.data());
   };
   const std::string counter = "Counter " + checker::quoted(history[indexes.front()].counter) + ": ";
-  std::pair<Wide, Wide> range;
-  if (const std::optional<uint32_t> number = find_out_of_range(machine, problem, range)) {
-    const bool is_low = machine.operation(*number).value < range.first;
-    why.text = fmt::format(
-        "{}{} is too {}. With the adds that were acknowledged before it began, and any of those "
-        "that began before it returned, the value is at {} {}.",
-        counter, describe(machine.operation(*number)), is_low ? "low" : "high",
-        is_low ? "least" : "most", is_low ? range.first : range.second);
-    why.blame(index_of(*number));
-    return Answer::kViolation;
-  }
   const Decision decision = decide(machine, problem, budget);
   CHECK(decision.answer != Answer::kOk || keeps_chains(problem, decision.ops),
         "the checker's own order swaps two operations of a client");

@@ -10,6 +10,7 @@
 #include <unordered_map>
 
 #include "core/counter/operations.h"
+#include "core/user_text.h"
 
 namespace tally::sim {
 namespace {
@@ -135,7 +136,7 @@ class LineReader {
 
   static bool is_null(ondemand::value value) {
     const std::string_view token = value.raw_json_token();
-    return token.starts_with("null") && token.find_first_not_of(" \t", 4) == token.npos;
+    return token.starts_with("null") && token.find_first_not_of(" \t\r\n", 4) == token.npos;
   }
 
   static std::string broken_json() {
@@ -328,15 +329,56 @@ size_t count_lines(std::string_view text) {
   return count;
 }
 
-// Returns the number of the line in `text` that contains the operation history[position]. This
+// Calls `visit` with the text of each element of an array, as long as it returns true. `line` is
+// where the latest one begins. Returns false if the array is damaged.
+template <class Visit>
+bool for_each_element(std::string_view text, uint64_t& line, Visit visit) {
+  const simdjson::padded_string padded(without_byte_order_mark(text));
+  const char* counted = padded.data();
+  const auto go_to = [&](const char* place) {
+    for (; counted < place; ++counted)
+      line += *counted == '\n' || (*counted == '\r' && counted[1] != '\n') ? 1 : 0;
+  };
+  line = 1;
+  ondemand::parser parser;
+  ondemand::document document;
+  ondemand::array array;
+  if (parser.iterate(padded).get(document) || document.get_array().get(array)) return false;
+  for (auto element : array) {
+    std::string_view operation;
+    if (element.raw_json_token().get(operation)) return false;
+    go_to(operation.data());
+    ondemand::object object;
+    if (!element.get_object().get(object) && object.raw_json().get(operation)) return false;
+    if (!visit(operation)) return true;
+  }
+  return document.current_location().error() == simdjson::OUT_OF_BOUNDS;
+}
+
+// The same for a history in either form. Each operation is followed by simdjson's padding.
+template <class Visit>
+bool for_each_operation(std::string_view text, uint64_t& line, Visit visit) {
+  if (is_json_array(text)) return for_each_element(text, line, visit);
+  LineSplitter splitter(text);
+  std::string padded;  // for the last lines
+  for (std::string_view operation; splitter.next(operation);) {
+    if (static_cast<size_t>(text.end() - operation.end()) < simdjson::SIMDJSON_PADDING) {
+      padded.assign(operation).append(simdjson::SIMDJSON_PADDING, ' ');
+      operation = std::string_view(padded).substr(0, operation.size());
+    }
+    line = splitter.line_number();
+    if (!visit(operation)) break;
+  }
+  return true;
+}
+
+// Returns the number of the line in `text` at which the operation history[position] begins. This
 // function is used only for error messages, because it is slow: it searches from the beginning of
 // the text.
 uint64_t line_of(std::string_view text, size_t position) {
-  LineSplitter splitter(text);
-  std::string_view line;
-  for (size_t i = 0; i <= position && splitter.next(line); ++i) {
-  }
-  return splitter.line_number();
+  uint64_t line = 0;
+  for_each_operation(text, line, [&](std::string_view) { return position-- > 0; });
+  return line;
 }
 
 // Quickly checks that each client finished one operation before it began the next, and that its
@@ -476,13 +518,19 @@ Conflict find_conflict(const History& history) {
 
 }  // namespace
 
+bool is_json_array(std::string_view start) {
+  start = without_byte_order_mark(start);
+  const size_t first = start.find_first_not_of(" \t\r\n");
+  return first != start.npos && start[first] == '[';
+}
+
 HistorySource source_of_history(std::string_view text) {
   HistorySource source;
-  LineSplitter splitter(text);
-  for (std::string_view line; splitter.next(line);) {
-    const auto number = static_cast<int64_t>(splitter.line_number());
-    source.lines.push_back({number, number});
-  }
+  uint64_t line = 0;
+  for_each_operation(text, line, [&](std::string_view) {
+    source.lines.push_back({static_cast<int64_t>(line), static_cast<int64_t>(line)});
+    return true;
+  });
   return source;
 }
 
@@ -492,27 +540,17 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
   constexpr size_t kLineBytesMin = 64;  // so that empty lines reserve no memory
   out.reserve(std::min(count_lines(text), text.size() / kLineBytesMin + 1));
   LineReader reader;
-  LineSplitter splitter(text);
   LaneOrderChecker watch;
-  // A copy of the current line, padded with spaces. It is used only near the end of `text`:
-  // simdjson reads a few bytes beyond the end of each line, and would otherwise read outside the
-  // buffer.
-  std::string padded;
-  std::string_view line;
-  while (splitter.next(line)) {
-    const auto behind_bytes = static_cast<size_t>(text.end() - line.end());
-    if (behind_bytes < simdjson::SIMDJSON_PADDING) {
-      padded.assign(line).append(simdjson::SIMDJSON_PADDING, ' ');
-      line = std::string_view(padded).substr(0, line.size());
-    }
-    error = reader.read(line, out.emplace_back());
-    if (!error.empty()) {
-      error = fmt::format("{}:{}: {}", file_name, splitter.line_number(), error);
-      out.pop_back();
-      break;
-    }
-    watch.add(out.back());
-  }
+  uint64_t line = 0;
+  error.clear();
+  const bool is_whole = for_each_operation(text, line, [&](std::string_view operation) {
+    error = reader.read(operation, out.emplace_back());
+    error.empty() ? watch.add(out.back()) : out.pop_back();
+    return error.empty();
+  });
+  if (!is_whole)
+    error = "from here on, the array is not valid JSON; it may be truncated or damaged";
+  if (!error.empty()) error = fmt::format("{}:{}: {}", file_name, line, error);
   // In the common case, each client's operations are listed in order, with no overlaps or
   // duplicates. The slow check for overlaps and duplicates below is then unnecessary.
   if (watch.in_order()) return error.empty();

@@ -119,8 +119,9 @@ JepsenFormat format_of(std::string_view text) {
     // Tally's own format is JSON too.
     const size_t process = start.find("\"process\"");
     const size_t own = std::max(start.find("\"seq\""), start.find("\"status\""));
-    const bool is_own = process == start.npos || own < start.find_first_of("\r\n", reader.offset());
-    return is_list || !is_own ? Format::kJson : Format::kOther;
+    if (is_list && own == start.npos) return Format::kJson;
+    const size_t end = start.find_first_of(is_list ? "}" : "\r\n", reader.offset());
+    return process == start.npos || own < end ? Format::kOther : Format::kJson;
   }
   if (reader.peek() == '#') {  // a record, such as #jepsen.history.Op{...}
     const size_t end = start.find_first_of(" \r\n{", reader.offset());

@@ -305,6 +305,7 @@ int check_command(const CheckFlags& flags) {
   const int code =
       flags.html.empty() ? kExitOk : check_replacement("--html", flags.html, FileKind::kPage);
   if (code != kExitOk) return code;
+  std::set_new_handler(nullptr);  // the advice below is better
   try {
     return read_and_judge(flags);
   } catch (const std::bad_alloc&) {

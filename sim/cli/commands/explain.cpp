@@ -8,6 +8,7 @@
 #include "core/text.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/overview.h"
+#include "sim/cli/output/progress_line.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/runner/load.h"
 #include "sim/cli/runner/own_files.h"
@@ -109,7 +110,9 @@ int report_command(const SubjectChoice& choice, const RunOptions& options,
   if (!error.empty()) return load_error(loaded, error);
   if (const int code = check_named_file("--out", out, FileKind::kExport); code != kExitOk)
     return code;
+  ProgressLine progress;
   return run_in_this_process(spec, [&](const sim::World& world, sim::RunResult& result, uint64_t) {
+    progress.show([&] { return fmt::format("drawing {}", counted(result.event_count, "event")); });
     // An expected violation stays, because the report is there to show it.
     if (!result.violation) sim::apply_expectations(loaded.scenario, result);
     const sim::Story& story = world.story();
@@ -120,6 +123,7 @@ int report_command(const SubjectChoice& choice, const RunOptions& options,
         : format == "mermaid" ? mermaid_diagram(spec, result, story)
                               : report_html(world, result, run_title(options, loaded.scenario),
                                             run_command_line(spec.seed, flags_of(choice, options)));
+    progress.clear();
     const bool is_beside_test = format == "html" && spec.subject.source.command;
     if (!write_text_file(out, is_beside_test ? sim::marked_page(text) : text))
       return kExitEnvironment;

@@ -11,8 +11,8 @@
 
 #include "core/text.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/output/progress_line.h"
 #include "sim/cli/output/style.h"
-#include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/load.h"
 #include "sim/cli/runner/own_files.h"
@@ -187,7 +187,7 @@ int shrink_command(const SubjectChoice& choice, const ShrinkOptions& options) {
     fmt::print(stderr, "{}: {}\n", program_name(), error);
     return kExitUndecided;
   }
-  SweepProgress progress{std::chrono::nanoseconds(kNoWallLimitNs)};  // only for a terminal
+  ProgressLine progress{std::chrono::nanoseconds(kNoWallLimitNs)};  // only for a terminal
   const uint64_t wall_ns_max = options.wall_ns_max.value_or(spec.subject.shrink_time.count());
   const GoesOn is_in_time = for_ns(wall_ns_max > 0 ? wall_ns_max : kNoWallLimitNs);
   sim::ShrinkHooks hooks;

@@ -9,6 +9,7 @@
 
 #include "core/text.h"
 #include "sim/cli/output/dropped_variables.h"
+#include "sim/cli/output/memory_limit.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/wording.h"
 #include "sim/explain/activity.h"
@@ -351,6 +352,7 @@ std::string changed_inputs_text(const std::vector<std::string>& changes) {
 int flush_after(const std::function<int()>& command) {
   int code = kExitEnvironment;
   bool written = true;
+  exit_at_memory_limit();
   try {
     code = command();
     // fmt::print throws this exception if it cannot write to stdout, for example because stdout is

@@ -9,8 +9,8 @@
 #include "core/text.h"
 #include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/output/progress_line.h"
 #include "sim/cli/output/style.h"
-#include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/output/wording.h"
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/load.h"
@@ -187,7 +187,7 @@ std::shared_ptr<const sim::TestRun> run_calm_test(const sim::Subject& subject) {
   sim::RunSpec spec;
   if (!make_run_spec(subject, {}, kCalmSeed, {}, spec).empty()) return nullptr;
   spec.lists_passes = true;
-  SweepProgress progress{std::chrono::nanoseconds(kNoWallLimitNs)};  // only for a terminal
+  ProgressLine progress;
   ChildRunner runner(kNoWallLimitNs);
   runner.is_cancelled = [&] {
     progress.show([] { return "timing the test without faults"; });
@@ -211,7 +211,7 @@ Trial try_without_faults(const SweepOptions& options, const std::function<bool()
     if (!error.empty()) return failed_trial(kExitUsage, error);
   }
   spec.lists_passes = true;
-  SweepProgress progress{std::chrono::nanoseconds(options.progress_ns)};
+  ProgressLine progress{std::chrono::nanoseconds(options.progress_ns)};
   // Each run has its own process, whose id and addresses must not matter.
   const GoesOn is_in_time = for_ns(options.wall_ns_max);
   bool is_cut = false;

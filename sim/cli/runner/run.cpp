@@ -17,6 +17,7 @@
 #include "core/text.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/overview.h"
+#include "sim/cli/output/progress_line.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/confirm.h"
@@ -75,11 +76,26 @@ int run_in_this_process(const RunSpec& spec, const ResultHandler& on_result) {
   const auto began = WallClock::now();
   sim::World world(spec);
   current_world = &world;
-  current_result_handler = &on_result;
+  ProgressLine progress;
+  const ResultHandler clear_and_tell = [&](const sim::World& ended, RunResult& how, uint64_t ns) {
+    progress.clear();
+    return on_result(ended, how, ns);
+  };
+  if (progress.is_on_terminal() && !spec.trace && spec.trail != stdout) {
+    world.set_progress_reader([&](uint64_t event_count) {
+      progress.show([&] {
+        return fmt::format("simulated {} s, {} events",
+                           world.now().time_since_epoch() / std::chrono::seconds(1),
+                           with_commas(event_count));
+      });
+    });
+  }
+  current_result_handler = &clear_and_tell;
   set_check_handler(report_failed_check);
   // A run that prints throws if it cannot, and the caller handles that.
   RunResult result = spec.explain ? run_for_story(world, spec.subject) : world.run();
   current_world = nullptr;
+  progress.clear();
   if (RunSpec again = spec; learn_spins(result, again)) {
     if (spec.trace)
       spec.trace({.words = "a thread spins, so the run begins again and lets it yield"});

@@ -6,6 +6,7 @@
 #include <csignal>
 #include <utility>
 
+#include "sim/cli/output/memory_limit.h"
 #include "sim/cli/runner/child.h"
 #include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/watchdog.h"
@@ -81,6 +82,8 @@ class EmulatedPrograms final : public Supervisor {
 }  // namespace
 
 RunResult Supervisor::death(int status) const {
+  if (WIFEXITED(status) && WEXITSTATUS(status) == kExitOutOfMemory)
+    return unsupported_run("the run needs more memory than ulimit allows");
   std::string how = WIFSIGNALED(status) ? fmt::format("killed by signal {}", WTERMSIG(status))
                                         : fmt::format("exited with code {}", WEXITSTATUS(status));
   if (WIFEXITED(status) && WEXITSTATUS(status) == kExitEndlessEvent)

@@ -17,8 +17,8 @@
 #include "core/text.h"
 #include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/output.h"
+#include "sim/cli/output/progress_line.h"
 #include "sim/cli/output/style.h"
-#include "sim/cli/output/sweep_progress.h"
 #include "sim/cli/output/wording.h"
 #include "sim/cli/runner/child_runner.h"
 #include "sim/cli/runner/own_files.h"
@@ -388,7 +388,7 @@ class Sweep {
   const std::string flags_ =
       run_flags(options_.choice, options_.scenario_name, options_.assignments);
   const WallClock::time_point began_ = WallClock::now();
-  SweepProgress progress_{std::chrono::nanoseconds(options_.progress_ns)};
+  ProgressLine progress_{std::chrono::nanoseconds(options_.progress_ns)};
   Trial trial_;
   Novelties novelties_;
   bool has_new_violation_ = false;  // and not only tests that fail without faults

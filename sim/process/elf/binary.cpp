@@ -42,7 +42,10 @@ bool Binary::is_of_language() const {
   constexpr std::string_view kNames[] = {"ld-",      "libc.",       "libc-",       "libpthread",
                                          "libgcc_s", "libstdc++",   "libc++",      "libasan",
                                          "libubsan", "libjemalloc", "libtcmalloc", "libjvm."};
-  return std::ranges::any_of(kNames, [&](std::string_view one) { return name_.starts_with(one); });
+  // Many programs are called "node", but only Node.js has node::Start().
+  return std::ranges::any_of(kNames,
+                             [&](std::string_view one) { return name_.starts_with(one); }) ||
+         section(".dynstr").bytes.find("_ZN4node5StartEiPPc") != std::string_view::npos;
 }
 
 Binary::Section Binary::section(std::string_view name) const {

@@ -292,7 +292,7 @@ std::vector<TraceLine> program_story(std::vector<TraceLine> lines,
 
 // A message that never came can be the cause, so this takes all lines up to the violation.
 Outline outline_of_programs(const RunResult& result, const Story& story, size_t line_count_max) {
-  std::vector<TraceLine> lines = story.lines();
+  std::vector<TraceLine> lines(story.lines().begin(), story.lines().end());
   // A runner goes on with other tests after one has failed.
   const VirtualTime end = result.violates(Oracle::kTest) && result.scene
                               ? result.scene->at

@@ -229,7 +229,7 @@ void MoveNarrator::on_end(const Arena& arena) {
 // shows how the recovery begins, because its end only repeats itself.
 Outline outline_of_moves(const RunResult& result, const Story& story, size_t line_count_max) {
   constexpr uint64_t kHealingStepCount = 20;
-  std::vector<TraceLine> lines = story.lines();
+  std::vector<TraceLine> lines(story.lines().begin(), story.lines().end());
   if (line_count_max == 0 || lines.empty()) return {lines, "all steps:\n"};
   const uint64_t last = lines.back().event;
   const auto healing = std::ranges::find(lines, Who{Who::kPhase}, &TraceLine::who);

@@ -37,13 +37,6 @@ Params with_drawn_length(uint64_t seed, Params params) {
   return params;
 }
 
-// Heartbeats and attempts to connect keep their pace, so a long run is not hung.
-void fit_event_limit_to_duration(Params& params) {
-  const int64_t idle_events_per_ms = std::max<int64_t>(5, params.nodes() * params.groups());
-  params.set_event_count_max(
-      std::max(params.event_count_max(), idle_events_per_ms * params.duration_ms()));
-}
-
 // Adds what only Tally's nodes can be given or asked for.
 Params with_own_draws(uint64_t seed, Params params) {
   const ParamDrawer drawer(seed);

@@ -107,7 +107,7 @@ class PastDrill {
     if (!drill_.expect_tallyctl("backup", members_, command)) return false;
     const Backup backup = read_backup(file.bytes);
     for (size_t group = 0; group < past_.logs.size(); ++group) {
-      const auto saved = std::ranges::find(backup.groups, group_name(group), &Backup::Group::name);
+      const auto saved = std::ranges::find(backup.groups, group_name(group), &BackupGroup::name);
       past_.logs[group].resize(saved == backup.groups.end() ? 0 : saved->last.index.value());
     }
     past_.backup = std::move(file.bytes);

@@ -120,7 +120,7 @@ void run_restore_drill(Drill& drill, const std::string& file,
   RestoreDrill::Saved saved;
   for (const GroupStates& states : groups) {
     const std::string name = group_name(saved.size());
-    const auto group = std::ranges::find(backup.groups, name, &Backup::Group::name);
+    const auto group = std::ranges::find(backup.groups, name, &BackupGroup::name);
     const LogIndex index = group == backup.groups.end() ? LogIndex(0) : group->last.index;
     const auto state = states.after.find(index);
     if (group != backup.groups.end() && index >= states.committed && state != states.after.end()) {

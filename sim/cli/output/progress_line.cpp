@@ -1,4 +1,4 @@
-#include "sim/cli/output/sweep_progress.h"
+#include "sim/cli/output/progress_line.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -10,13 +10,15 @@
 
 namespace tally::tools {
 
-SweepProgress::SweepProgress(std::chrono::nanoseconds log_period)
+ProgressLine::ProgressLine() : ProgressLine(std::chrono::years(100)) { due_ = began_ + period_; }
+
+ProgressLine::ProgressLine(std::chrono::nanoseconds log_period)
     : is_terminal_(isatty(STDERR_FILENO) != 0),
       period_(is_terminal_ ? std::chrono::seconds(1) : log_period),
       due_(is_terminal_ ? began_ : began_ + period_) {}
 
 // These use fputs(), which does not throw: a full log must not end the sweep.
-void SweepProgress::show(const std::function<std::string()>& text) {
+void ProgressLine::show(const std::function<std::string()>& text) {
   const Clock::time_point now = Clock::now();
   if (now < due_) return;
   due_ = now + period_;
@@ -28,7 +30,7 @@ void SweepProgress::show(const std::function<std::string()>& text) {
   is_shown_ = is_terminal_;
 }
 
-void SweepProgress::clear() {
+void ProgressLine::clear() {
   if (std::exchange(is_shown_, false)) std::fputs("\r\x1b[K", stderr);
 }
 

@@ -1,5 +1,5 @@
-// Tells on stderr how far a sweep has come: a terminal gets one line that changes, and a log gets a
-// new line now and then.
+// Tells on stderr how far a command has come: a terminal gets one line that changes, and a log gets
+// a new line now and then.
 #pragma once
 
 #include <chrono>
@@ -8,9 +8,12 @@
 
 namespace tally::tools {
 
-class SweepProgress {
+class ProgressLine {
  public:
-  explicit SweepProgress(std::chrono::nanoseconds log_period);
+  // Shows nothing in a log, and nothing in the first second.
+  ProgressLine();
+  explicit ProgressLine(std::chrono::nanoseconds log_period);
+  bool is_on_terminal() const { return is_terminal_; }
   // Calls `text` only if a line is due.
   void show(const std::function<std::string()>& text);
   // Call this before printing anything else.

@@ -1,0 +1,58 @@
+#include "sim/checker/counters/range.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <tuple>
+#include <vector>
+
+#include "sim/checker/counters/explain.h"
+#include "sim/checker/counters/silent_adds.h"
+
+namespace tally::sim::checker {
+
+bool has_answer_out_of_range(const History& history, std::span<const uint32_t> indexes,
+                             const CheckOptions& options, Explanation& why) {
+  using Status = Operation::Status;
+  std::vector<uint32_t> kept(indexes.begin(), indexes.end());
+  std::erase_if(kept, [&](uint32_t index) { return history[index].status == Status::kFailed; });
+  const Problem problem = to_problem(client_ops_of(history, kept), options);
+  // At equal times, invocations come first, because intervals that touch are concurrent.
+  std::vector<std::tuple<int64_t, bool, uint32_t>> events;
+  for (const Timed& timed : problem.unanswered) events.emplace_back(timed.invoke, false, timed.op);
+  for (const Timed& timed : problem.answered) {
+    events.emplace_back(timed.invoke, false, timed.op);
+    events.emplace_back(timed.ret, true, timed.op);
+  }
+  std::sort(events.begin(), events.end());
+  struct Sums {
+    __int128 up = 0;
+    __int128 down = 0;
+  };
+  Sums begun;
+  Sums ended;
+  std::vector<Sums> ended_before(kept.size());
+  for (const auto& [time, is_return, number] : events) {
+    const Operation& op = history[kept[number]];
+    if (op.status == Status::kRejected) continue;
+    const bool is_add = op.kind == Operation::Kind::kAdd;
+    Sums& sums = is_return ? ended : begun;
+    if (!is_return) ended_before[number] = ended;
+    if (is_add) (op.delta < 0 ? sums.down : sums.up) += op.delta;
+    if (!is_return || (is_add && !op.has_value)) continue;
+    const __int128 least = options.initial + ended_before[number].up + begun.down;
+    const __int128 most = options.initial + ended_before[number].down + begun.up;
+    if (op.value >= least && op.value <= most) continue;
+    const bool is_low = op.value < least;
+    why.text = fmt::format(
+        "Counter {}: {} is too {}. With the adds that were acknowledged before it began, and any "
+        "of those that began before it returned, the value is at {} {}.",
+        checker::quoted(op.counter), describe(op), is_low ? "low" : "high",
+        is_low ? "least" : "most", is_low ? least : most);
+    why.blame(kept[number]);
+    return true;
+  }
+  return false;
+}
+
+}  // namespace tally::sim::checker
