@@ -8,6 +8,7 @@
 #include <charconv>
 #include <cstdint>
 #include <istream>
+#include <new>
 #include <optional>
 #include <system_error>
 #include <utility>
@@ -246,23 +247,30 @@ CleanText clean_text(std::string_view bytes) {
   return result;
 }
 
-CleanText read_clean_text(std::istream&& file, size_t bytes_max) {
+CleanText read_clean_text(std::istream&& file, size_t bytes_max) try {
   constexpr size_t kChunkBytes = 64 << 10;
   std::string bytes;
-  while (file && bytes.size() <= bytes_max) {
+  bool is_too_large = false;
+  while (file && !is_too_large) {
     const size_t size = bytes.size();
     bytes.resize(size + kChunkBytes);
     file.read(bytes.data() + size, kChunkBytes);
     bytes.resize(size + static_cast<size_t>(file.gcount()));
-    if (bytes.starts_with("\0\0\0\0"sv)) return clean_text(bytes);  // no need to read on
+    if (size == 0 && file && !wide_encoding(bytes)) {
+      if (CleanText start = clean_text(bytes); !start.ok()) return start;
+    }
+    const auto left = static_cast<size_t>(std::max<std::streamsize>(0, file.rdbuf()->in_avail()));
+    is_too_large = bytes.size() + left > bytes_max;
   }
-  if (bytes.size() > bytes_max) {
+  if (is_too_large) {
     return failure(fmt::format("the file is larger than the limit of {} bytes",
                                with_commas(uint64_t{bytes_max})));
   }
   if (file.eof()) return clean_text(bytes);
   return failure(errno == EISDIR ? "this is a directory, not a file"
                                  : std::generic_category().message(errno));
+} catch (const std::bad_alloc&) {
+  return failure("the file is too large for the memory of this process");
 }
 
 size_t space_bytes(std::string_view text) {

@@ -143,7 +143,7 @@ class DevWithoutApt(InFolder):
         (self.home / "build/release").mkdir(parents=True)
         for name, script in programs.items():
             self.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
-        for name in ("dirname", "env", "mktemp", "rm", "seq", "sleep"):
+        for name in ("cksum", "dirname", "env", "find", "mkdir", "mktemp", "rm", "seq", "sleep"):
             (self.home / "bin" / name).symlink_to(shutil.which(name))
         return self.call("./dev", "sim", code=code, PATH=str(self.home / "bin"), TALLY_JOBS="2",
                          TALLY_PROGRESS_SECONDS="1")
@@ -158,6 +158,25 @@ class DevWithoutApt(InFolder):
         self.assertRegex(said, r"(?s)takes about \d+ CPU minutes.*release: step 3 of 9\n.*an error")
         self.assertGreater(int(re.search(r"about (\d+)", said)[1]), 3, "a slow compiler counts")
         self.assertNotIn("a.o", said)
+
+    def test_a_build_is_repeated_only_after_a_change(self):
+        source = self.write("core/a.cpp", "")
+        tools = ("g++", "protoc", "ninja", "python3", "patch", "openssl", "xz")
+        self.dev({**dict.fromkeys(tools, ""), "cmake": "echo >>configured"}, 1)
+        self.write("build/release/bin/tallysim", "")
+
+        def builds(**environment):
+            self.write("configured", "")
+            self.call("./dev", "build", PATH=str(self.home / "bin"), TALLY_JOBS="2", **environment)
+            return bool((self.home / "configured").read_text())
+
+        for change in (lambda: None, lambda: source.write_text("new"), source.unlink,
+                       lambda: self.write("sim/b/c.h", ""),
+                       (self.home / "build/release/bin/tallysim").unlink):
+            change()
+            self.assertEqual((builds(), builds()), (True, False))
+        self.write("run.html", "")
+        self.assertEqual((builds(), builds(TALLY_WERROR="other")), (False, True))
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <system_error>
 
 #include "core/text.h"
@@ -91,6 +92,15 @@ uint64_t last_batch_in(std::string_view bytes) {
   return number;
 }
 
+// Returns true for a large file that has neither the name nor the beginning of a node's file.
+bool is_large_and_foreign(const fs::path& path) {
+  const std::string name = path.filename().string();
+  if (segment_number(name) || name.starts_with("snapshot-")) return false;
+  std::string start(size_t{4} << 20, '\0');
+  return std::ifstream(path, std::ios::binary).read(start.data(), std::ssize(start)) &&
+         for_each_record(start, [](size_t, const RecordView&) { return true; }) == 0;
+}
+
 }  // namespace
 
 std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_count) {
@@ -99,6 +109,8 @@ std::string dump_paths(const std::vector<std::string>& paths, size_t& problem_co
   for (const std::string& path : paths) {
     std::error_code code;
     if (!fs::is_directory(path, code)) {
+      if (fs::is_regular_file(path, code) && is_large_and_foreign(path))
+        return fmt::format("{} is neither a log file nor a snapshot", path);
       files.emplace_back(path);
     } else {
       const size_t before = files.size();

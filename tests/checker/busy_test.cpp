@@ -98,6 +98,19 @@ TEST(Busy, AStockWith64Clients) {
   }
 }
 
+TEST(Busy, AnImpossibleReadNeedsNoSearch) {
+  for (const Crowd& crowd : {Crowd{5, 3000, 1}, Crowd{100, 3000, 0}}) {
+    History history = busy_counter(crowd, 1, true);
+    const auto read = std::find_if(history.rbegin(), history.rend(), [](const Operation& op) {
+      return op.kind == Operation::Kind::kGet && op.status == Operation::Status::kOk;
+    });
+    read->value = 1'000'000;
+    const CheckResult result = check_history(history, {.budget = 1});
+    EXPECT_EQ(result.verdict, CheckResult::Verdict::kViolation);
+    EXPECT_EQ(result.culprits, std::vector{static_cast<size_t>(&*read - history.data())});
+  }
+}
+
 TEST(Busy, AddsWithoutValues) {
   // A few of these mislead the search into spending the wrong unanswered add.
   const Crowd wide{30, 2000, 1};

@@ -101,10 +101,28 @@ TEST(HistoryReader, ErrorsNameTheFileAndTheLine) {
   EXPECT_THAT(error_of("\n" + good + "\n{\n" + add_line(1, 2, 1, 2)), StartsWith("h.jsonl:4: "));
 }
 
+TEST(HistoryReader, AnArrayIsReadLikeItsLines) {
+  const std::string first = add_line(1, 1, 0, 1);
+  const std::string second = add_line(2, 1, 0, 1);
+  History lines;
+  History elements;
+  std::string error;
+  ASSERT_TRUE(parse_history(first + "\n" + second, "h", lines, error));
+  ASSERT_TRUE(parse_history("\xEF\xBB\xBF [" + first + "," + second + "]\n", "h", elements, error));
+  ASSERT_EQ(elements.size(), 2U);
+  EXPECT_EQ(elements[1].client, lines[1].client);
+  const std::string good(kGoodLine);
+  const std::string two = "[\r\n" + good + ",\r\r";
+  EXPECT_THAT(error_of(two + "{}]"), StartsWith("h.jsonl:4: \"client\" is missing"));
+  EXPECT_THAT(error_of(two + good + "]"), HasSubstr("twice"));
+  for (const std::string& damaged : {two, two + "]", "[" + good, "[" + good + good + "]"})
+    EXPECT_NE(error_of(damaged), "") << damaged;
+}
+
 TEST(HistoryReader, RefusesBrokenJson) {
-  for (const std::string_view text :
-       {"{", "}", "[]", "1", "null", "\"x\"", "{}x", "{\"client\"}", "{\"client\":}",
-        "{\"client\":1,}", "{\"client\":1 \"seq\":2}", "nonsense", "\xEF\xBB\xBF{}"}) {
+  for (const std::string_view text : {"{", "}", "[", "[1]", "[]x", "[[]]", "1", "null", "\"x\"",
+                                      "{}x", "{\"client\"}", "{\"client\":}", "{\"client\":1,}",
+                                      "{\"client\":1 \"seq\":2}", "nonsense", "\xEF\xBB\xBF{}"}) {
     EXPECT_NE(error_of(text), "") << text;
   }
   EXPECT_THAT(error_of(std::string(kGoodLine) + "{}"), HasSubstr("after the JSON object"));

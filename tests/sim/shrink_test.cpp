@@ -550,6 +550,22 @@ TEST(Shrink, LowersTheLogIndexThatAFaultWaitsFor) {
   EXPECT_EQ(shrink(spec_of(text), "", hooks).spec.operations.size(), 1u);
 }
 
+TEST(Shrink, RemovesMostFaultsInItsFirstRuns) {
+  std::string text = kFakeBugScenario;
+  for (int i = 0; i < 70; ++i)
+    text += "fault { kind: PAUSE trigger { when { committed: 9 } } target { node: 2 } } ";
+  int run_count = 0;
+  OneByOne hooks;
+  hooks.run_one = [&](const RunSpec& candidate) {
+    ++run_count;
+    RunResult made = fake_run(candidate);
+    made.sim_time = ms(3000);
+    return made;
+  };
+  hooks.out_of_time = [&] { return run_count >= 12; };
+  EXPECT_LT(shrink(spec_of(text), "", hooks).spec.plan.size(), 20u);
+}
+
 TEST(Shrink, GivesTheFullEventBudgetOnlyToTheFirstAndTheLastRunOfAHang) {
   const RunSpec spec = spec_of(kFakeBugScenario);
   const int64_t budget = spec.params.event_count_max();

@@ -442,6 +442,18 @@ TEST(Hang, IsAViolation) {
   EXPECT_EQ(result.event_count, 1000u);
 }
 
+TEST(Hang, IsNoVerdictOnARunThatStillServesItsClients) {
+  const RunResult result = run(short_spec(
+      "params { duration_ms: 100000 event_count_max: 150000 workload { clients: 16 think_us_max: "
+      "100 } }"));
+  EXPECT_EQ(result.verdict, RunVerdict::kUndecided);
+  EXPECT_NE(result.reason.find("limit of 150000 events"), std::string::npos) << result.reason;
+}
+
+TEST(Hang, HasALimitThatGrowsWithTheDuration) {
+  EXPECT_EQ(short_spec("params { duration_ms: 1000000 }").params.event_count_max(), 5'000'000);
+}
+
 // A leadership transfer that is still in progress when the faults end must be allowed to finish.
 // This seed produces that case.
 TEST(Liveness, ATransferThatIsUnderWayMayFinish) { expect_ok(run(swarm_spec(273041529))); }

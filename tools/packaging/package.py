@@ -146,7 +146,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=pathlib.Path, help="the build directory")
     parser.add_argument("out", type=pathlib.Path, help="where to write the packages")
-    parser.add_argument("--compression", default="xz", choices=("xz", "gzip", "none"))
+    parser.add_argument("--compression", default="zstd", choices=("zstd", "xz", "gzip", "none"))
     arguments = parser.parse_args()
     os.umask(0o022)
     build, out = arguments.build.resolve(), arguments.out

@@ -97,21 +97,27 @@ class Judge {
     return options_.judges_all_keys || counter_result.answer != Answer::kViolation;
   }
 
+  // Returns true if the search refutes at once. It then names the answers that contradict each
+  // other.
+  bool is_easy(size_t counter) const {
+    constexpr size_t kOpCountMax = 100;
+    const auto is_vague = [&](uint32_t index) {
+      return history_[index].status == Operation::Status::kUnknown || !history_[index].has_value;
+    };
+    return indexes_of(counter).size() <= kOpCountMax &&
+           std::ranges::none_of(indexes_of(counter), is_vague);
+  }
+
   // Judges one counter by searching for an order of its operations that explains all answers.
   // Returns false if it proves that there is no such order.
   bool judge_by_search(size_t counter) {
     CounterResult& counter_result = counter_results_[counter];
     counter_result = {};
     checker::Budget budget(options_);
-    const bool has_silent_adds = checker::has_silent_adds(history_, indexes_of(counter));
-    const auto is_unanswered = [&](uint32_t index) {
-      return history_[index].status == Operation::Status::kUnknown;
-    };
-    // If every add has shown its value, the search refutes as quickly, and explains better.
-    if ((has_silent_adds || std::ranges::any_of(indexes_of(counter), is_unanswered)) &&
+    if (!is_easy(counter) &&
         has_answer_out_of_range(history_, indexes_of(counter), options_, counter_result.why)) {
       counter_result.answer = Answer::kViolation;
-    } else if (has_silent_adds) {
+    } else if (checker::has_silent_adds(history_, indexes_of(counter))) {
       counter_result.answer = solve_silent_adds(history_, indexes_of(counter), options_, budget,
                                                 counter_result.linearization, counter_result.why);
     } else {

@@ -118,5 +118,6 @@ def records(scale: int) -> Rows:
                 BIN / program, cluster.peers(), "metadata",
                 given="".join(f"put hosts h{at} rack={rack}\n" for at, rack in enumerate(racks)))
         for words in ("put hosts new rack=1", "execute put hosts new rack=2", "select hosts",
-                      "query select hosts new", "merge hosts {*} env=test", "delete hosts {*}"):
+                      "query select hosts new", "merge hosts {rack=7} env=test",
+                      "delete hosts {rack=7}"):
             yield f"`tallyctl {words.split()[0]}`", size, nodes.tallyctl(f"--group metadata {words}")

@@ -17,6 +17,7 @@ GROWTH_MAX = 15
 # Smaller times are mostly noise.
 CPU_SECONDS_MIN = 0.02
 REASONS = {
+    "Redis INCR, pipelined": "the sorted tree of names outgrows the processor's caches",
     simulator_rows.RESTARTS: "each start reads a log that grows, unless the scenario sets "
                              "`raft.snapshot_bytes`",
 }
