@@ -259,8 +259,8 @@ CleanText read_clean_text(std::istream&& file, size_t bytes_max) try {
     if (size == 0 && file && !wide_encoding(bytes)) {
       if (CleanText start = clean_text(bytes); !start.ok()) return start;
     }
-    const auto left = static_cast<size_t>(std::max<std::streamsize>(0, file.rdbuf()->in_avail()));
-    is_too_large = bytes.size() + left > bytes_max;
+    const std::streamsize left = file ? std::max<std::streamsize>(0, file.rdbuf()->in_avail()) : 0;
+    is_too_large = bytes.size() + static_cast<size_t>(left) > bytes_max;
   }
   if (is_too_large) {
     return failure(fmt::format("the file is larger than the limit of {} bytes",

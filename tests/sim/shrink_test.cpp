@@ -432,11 +432,11 @@ TEST(Shrink, ContinuesWithAShorterRandomRunThatFailsInTheSameWay) {
   // shrink() tries short runs that last 15 election timeouts. The timeout may be the run's own or
   // the default one, so compute the length for the default, too.
   const int64_t default_short_ms = 15 * calm_params().raft().election_timeout_ms();
-  // Long runs are slow, so shrink() must avoid them when a short run is enough to reproduce the
-  // bug.
-  for (const int64_t duration_ms : durations_ms) {
-    EXPECT_LE(duration_ms, std::max(short_ms, default_short_ms));
-  }
+  // Long runs are slow, so after the one that removes all faults, shrink() must avoid them.
+  const auto is_long = [&](int64_t length) {
+    return length > std::max(short_ms, default_short_ms);
+  };
+  EXPECT_EQ(std::ranges::count_if(durations_ms, is_long), 1);
 }
 
 TEST(Shrink, LowersALogIndexInARequestWhenItRemovesEarlierCommands) {

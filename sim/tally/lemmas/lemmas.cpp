@@ -308,6 +308,9 @@ void RaftLemmas::record_output(const Output& output) {
     }
   } else if (const auto* installed = only_input<SnapshotInstalled>()) {
     if (output.must_restore_snapshot) said.unacknowledged = installed->id.last.index;
+  } else if (output.must_restore_snapshot) {
+    // A snapshot may replace entries that were not durable. Nobody can acknowledge those.
+    said.unacknowledged = std::min(said.unacknowledged, raft.log().last_index());
   }
   for (const auto* envelopes : {&output.send_now, &output.send_when_durable}) {
     for (const Envelope& envelope : *envelopes) {
