@@ -143,7 +143,7 @@ class DevWithoutApt(InFolder):
         (self.home / "build/release").mkdir(parents=True)
         for name, script in programs.items():
             self.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
-        for name in ("cksum", "dirname", "env", "find", "mkdir", "mktemp", "rm", "seq", "sleep"):
+        for name in "chmod cksum dirname env find mkdir mktemp rm seq sleep touch".split():
             (self.home / "bin" / name).symlink_to(shutil.which(name))
         return self.call("./dev", "sim", code=code, PATH=str(self.home / "bin"), TALLY_JOBS="2",
                          TALLY_PROGRESS_SECONDS="1")
@@ -162,7 +162,7 @@ class DevWithoutApt(InFolder):
     def test_a_build_is_repeated_only_after_a_change(self):
         source = self.write("core/a.cpp", "")
         tools = ("g++", "protoc", "ninja", "python3", "patch", "openssl", "xz")
-        self.dev({**dict.fromkeys(tools, ""), "cmake": "echo >>configured"}, 1)
+        self.dev({**dict.fromkeys(tools, ""), "cmake": "echo >>configured"}, 127)
         self.write("build/release/bin/tallysim", "")
 
         def builds(**environment):

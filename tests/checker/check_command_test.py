@@ -63,7 +63,7 @@ def hard_history():
     operations = [unknown(100 + i, 1, 0, deltas[i % 10] * (i + 2)) for i in range(40)]
     value = 0
     for i in range(20):
-        value += 1000 + 37 * i
+        value += 100 + 7 * i
         operations.append(add(1 + i, 1, 0, 1000, (-1) ** i * (7 + i), value))
     return operations
 

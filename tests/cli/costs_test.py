@@ -80,10 +80,10 @@ class Costs(unittest.TestCase):
     def test_an_indented_array_gets_the_verdict_of_its_lines(self):
         operations = histories.counter(3000, [-1, 1])
         next(one for one in reversed(operations) if one["op"] == "get")["value"] = 10 ** 6
-        verdicts = [subprocess.run([BIN / "tallysim", "check", "--json", "-"], input=text, text=True,
-                                   capture_output=True, check=False).stdout
-                    for text in ("\n".join(map(json.dumps, operations)),
-                                 json.dumps(operations, indent=2))]
+        verdicts = [
+            subprocess.run([BIN / "tallysim", "check", "--json", "-"], input=text, text=True,
+                           capture_output=True, check=False).stdout.partition("See line")[0]
+            for text in ("\n".join(map(json.dumps, operations)), json.dumps(operations, indent=2))]
         self.assertEqual(verdicts[0], verdicts[1])
         self.assertIn("is too high", verdicts[0])
 

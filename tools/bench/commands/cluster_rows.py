@@ -1,5 +1,5 @@
-"""The rows of ./dev, tallyctl, the ports and the clients. A row of a cluster has the CPU time of the
-client and of three nodes, and the memory of the largest of them.
+"""The rows of ./dev, tallyctl, the ports and the clients. A row of a cluster has the CPU time of
+the client and of three nodes, and the memory of the largest of them.
 """
 
 import contextlib
@@ -68,14 +68,16 @@ def counters(scale: int) -> Rows:
             yield f"Redis {verb}, pipelined", size, nodes.run(
                 *redis, "--pipe", given="".join(f"{verb} {name}\r\n" for name in names))
         yield "Redis SCAN", size, nodes.run(*redis, "--scan")
-        yield "`/metrics`", size, nodes.cost_with(lambda: fetch(cluster.metrics_ports[1], "/metrics"))
+        yield "`/metrics`", size, nodes.cost_with(
+            lambda: fetch(cluster.metrics_ports[1], "/metrics"))
         for words in ("inc hits --once key", "outcome hits --once key", "get hits", "status",
                       "identity", "members", f"transfer {nodes.leader % 3 + 1}", "rebalance",
                       "counters", f"log dump {cluster.data(1)}", "snapshot", "backup backup"):
             yield f"`tallyctl {words.split()[0]}`", size, nodes.tallyctl(words)
         with Nodes("--restore", os.path.abspath("backup")) as restored:
             expect(restored.cluster.ctl("get", names[-1]).stdout == "1\n", "a counter is lost")
-            yield "`tallyd --restore`", size, Cost(restored.cpu_seconds(), restored.peak_megabytes())
+            yield "`tallyd --restore`", size, Cost(restored.cpu_seconds(),
+                                                   restored.peak_megabytes())
         yield "`tallyctl counters --remove`", size, nodes.tallyctl("counters page: --remove --yes")
         for node in cluster.ids:
             cluster.kill(node)
@@ -95,7 +97,8 @@ def records(scale: int) -> Rows:
     size, count = "1,000 records", 1000 * scale
     nodes = Nodes("--groups", "counter,metadata=records")
     cluster = nodes.cluster
-    taken = {*cluster.ports.values(), *cluster.metrics_ports.values(), *cluster.redis_ports.values()}
+    taken = {*cluster.ports.values(), *cluster.metrics_ports.values(),
+             *cluster.redis_ports.values()}
     port = next(one for one in free_ports(len(taken) + 1) if one not in taken)
     with nodes, contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
         cluster.stop(1)
@@ -110,7 +113,8 @@ def records(scale: int) -> Rows:
 
         racks = [random.randrange(100) for _ in range(count)]
         yield "HTTP PUT, one at a time", size, nodes.cost_with(lambda: [
-            ask("PUT", f"/h{at}", {"labels": {"rack": str(rack)}}) for at, rack in enumerate(racks)])
+            ask("PUT", f"/h{at}", {"labels": {"rack": str(rack)}})
+            for at, rack in enumerate(racks)])
         yield "HTTP GET, 100 selectors", size, nodes.cost_with(lambda: [
             ask("GET", f"?selector=rack%3D{rack}") for rack in range(100)])
         for language, program in ("C++", "cpp_client_bench"), ("C", "c_client_bench"):
@@ -120,4 +124,5 @@ def records(scale: int) -> Rows:
         for words in ("put hosts new rack=1", "execute put hosts new rack=2", "select hosts",
                       "query select hosts new", "merge hosts {rack=7} env=test",
                       "delete hosts {rack=7}"):
-            yield f"`tallyctl {words.split()[0]}`", size, nodes.tallyctl(f"--group metadata {words}")
+            yield f"`tallyctl {words.split()[0]}`", size, nodes.tallyctl(
+                f"--group metadata {words}")

@@ -57,7 +57,8 @@ def run(seconds: int, text: str = "", *flags: str) -> Cost:
 
 
 def capsule_of_failure(seconds: int, more: str = "") -> pathlib.Path:
-    name = saved("fails.txtpb", FAILURE % {"at": 1000 * seconds, "end": 1000 * seconds + 3000} + more)
+    at = 1000 * seconds
+    name = saved("fails.txtpb", FAILURE % {"at": at, "end": at + 3000} + more)
     shutil.rmtree("found", ignore_errors=True)
     tallysim("sweep", "--scenario", name, "--seeds", seeds(20), "--stop-at-first", "--jobs", 1,
              "--out", "found", codes=[1])
