@@ -184,9 +184,6 @@ inline constexpr std::string_view kNoteNames[] = {
 };
 inline constexpr size_t kNoteCount = sizeof(kNoteNames) / sizeof(kNoteNames[0]);
 
-// The name that release a6ac1cb had for commands_share_entry. It works wherever a note is named.
-inline constexpr std::string_view kCommandsShareEntryAlias = "increments_share_entry";
-
 // Returns true for the events that mean "I got a message that no honest node can have sent". They
 // point to an attack or a bug. A false alarm is possible: for example, impossible_term can also
 // mean that we have missed thousands of elections.

@@ -4,12 +4,13 @@
 
 #include <algorithm>
 
+#include "core/text.h"
+
 namespace tally {
 namespace {
 
 bool equals_in_any_case(std::string_view a, std::string_view b) {
-  const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c; };
-  return std::ranges::equal(a, b, {}, lower, lower);
+  return std::ranges::equal(a, b, {}, lower_letter, lower_letter);
 }
 
 // A tunnel may have another port, and no site can choose the names that are allowed.

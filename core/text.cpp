@@ -110,6 +110,12 @@ void append_json_string(std::string_view text, std::string& out) {
   out += '"';
 }
 
+std::string lower_case(std::string_view text) {
+  std::string lower(text);
+  for (char& c : lower) c = lower_letter(c);
+  return lower;
+}
+
 std::string json_string(std::string_view text) {
   std::string out;
   append_json_string(text, out);

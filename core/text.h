@@ -29,6 +29,12 @@ void append_json_string(std::string_view text, std::string& out);
 // Returns `text` as a JSON string with quotes (see append_json_string()).
 std::string json_string(std::string_view text);
 
+// These change only the letters A to Z, in any locale.
+constexpr char lower_letter(char c) {
+  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+}
+std::string lower_case(std::string_view text);
+
 // Formats a number with a comma before every group of three digits: "12,345,678".
 std::string with_commas(uint64_t number);
 std::string with_commas(int64_t number);

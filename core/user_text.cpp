@@ -1,11 +1,11 @@
 #include "core/user_text.h"
 
 #include <fmt/format.h>
+#include <iconv.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstdint>
 #include <istream>
 #include <new>
@@ -13,6 +13,7 @@
 #include <system_error>
 #include <utility>
 
+#include "core/integers.h"
 #include "core/text.h"
 
 namespace tally {
@@ -27,62 +28,28 @@ CleanText failure(std::string error) { return {.text = {}, .error = std::move(er
 
 // ---- Encodings
 
-struct WideEncoding {
-  size_t unit_bytes = 2;
-  bool is_big_endian = false;
-};
-
-std::optional<WideEncoding> wide_encoding(std::string_view start) {
-  if (start.starts_with("\xFF\xFE\0\0"sv)) return WideEncoding{4, false};
-  if (start.starts_with("\0\0\xFE\xFF"sv)) return WideEncoding{4, true};
-  if (start.starts_with("\xFF\xFE")) return WideEncoding{2, false};
-  if (start.starts_with("\xFE\xFF")) return WideEncoding{2, true};
-  // Without a mark, UTF-16 shows in the first two characters: all our formats begin with ASCII.
-  if (start.size() < 4) return {};
-  const auto is_zero = [&](size_t at) { return start[at] == '\0'; };
-  if (is_zero(0) != is_zero(2) || is_zero(1) != is_zero(3) || is_zero(0) == is_zero(1)) return {};
-  return WideEncoding{2, is_zero(0)};
+// Returns the encoding that the byte order mark of a file names, unless that is UTF-8.
+const char* wide_encoding(std::string_view start) {
+  if (start.starts_with("\xFF\xFE\0\0"sv) || start.starts_with("\0\0\xFE\xFF"sv)) return "UTF-32";
+  return start.starts_with("\xFF\xFE") || start.starts_with("\xFE\xFF") ? "UTF-16" : nullptr;
 }
 
-void append_utf8(uint32_t code, std::string& out) {
-  if (code < 0x80) {
-    out += static_cast<char>(code);
-    return;
+CleanText to_utf8(std::string_view bytes, const char* encoding) {
+  std::string text(bytes.size() / 2 * 3, '\0');
+  char* in = const_cast<char*>(bytes.data());  // iconv() only reads it
+  char* out = text.data();
+  size_t in_left = bytes.size();
+  size_t out_left = text.size();
+  iconv_t converter = iconv_open("UTF-8", encoding);
+  iconv(converter, &in, &in_left, &out, &out_left);
+  iconv_close(converter);
+  if (in_left > 0) {
+    return failure(
+        fmt::format("the file begins like {}, but is not valid at byte {}. Save it as UTF-8",
+                    encoding, bytes.size() - in_left));
   }
-  const unsigned following = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  out += static_cast<char>((0xFF80U >> following) | (code >> (6 * following)));
-  for (unsigned left = following; left > 0; --left) {
-    out += static_cast<char>(0x80U | ((code >> (6 * (left - 1))) & 0x3FU));
-  }
-}
-
-CleanText to_utf8(std::string_view bytes, WideEncoding encoding) {
-  const size_t size = encoding.unit_bytes;
-  const auto unit_at = [&](size_t at) {
-    uint32_t unit = 0;
-    for (size_t i = 0; i < size; ++i) {
-      unit =
-          unit << 8 | static_cast<uint8_t>(bytes[at + (encoding.is_big_endian ? i : size - 1 - i)]);
-    }
-    return unit;
-  };
-  CleanText result;
-  size_t at = 0;
-  for (; at + size <= bytes.size(); at += size) {
-    uint32_t code = unit_at(at);
-    const bool begins_pair = size == 2 && code >> 10 == 0x36 && at + 2 * size <= bytes.size();
-    if (begins_pair && unit_at(at + size) >> 10 == 0x37) {
-      at += size;
-      code = 0x10000 + ((code & 0x3FFU) << 10 | (unit_at(at) & 0x3FFU));
-    }
-    if (code >> 11 == 0x1B || code > 0x10FFFF) break;  // half of a pair, or no character
-    append_utf8(code, result.text);
-  }
-  if (at == bytes.size()) return result;
-  return failure(
-      fmt::format("the file begins like UTF-{}, but is not valid at byte {}. Save it as "
-                  "UTF-8",
-                  8 * size, at));
+  text.resize(text.size() - out_left);
+  return {.text = std::move(text), .error = {}};
 }
 
 std::string other_format_error(std::string_view start) {
@@ -130,8 +97,7 @@ constexpr std::array<Unit, 13> kUnits = {{
 const Unit* find_unit(std::string_view word, Measure measure) {
   if (word == "M" && measure == Measure::kTime) return nullptr;  // it may mean months
   if (word.find(' ') != std::string_view::npos) return nullptr;
-  std::string key = fmt::format(" {} ", word);
-  for (char& c : key) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+  const std::string key = fmt::format(" {} ", lower_case(word));
   for (const Unit& unit : kUnits) {
     if (unit.measure == measure && unit.spellings.find(key) != std::string_view::npos) return &unit;
   }
@@ -217,17 +183,16 @@ std::string_view without_byte_order_mark(std::string_view start) {
 }
 
 std::string encoding_error(std::string_view start) {
-  if (const auto encoding = wide_encoding(start)) {
-    return fmt::format("the file is encoded as UTF-{}. Save it as UTF-8", 8 * encoding->unit_bytes);
-  }
+  if (const char* encoding = wide_encoding(start))
+    return fmt::format("the file is encoded as {}. Save it as UTF-8", encoding);
   return other_format_error(start);
 }
 
 CleanText clean_text(std::string_view bytes) {
   if (std::string error = other_format_error(bytes); !error.empty()) return failure(error);
   CleanText decoded;
-  if (const auto encoding = wide_encoding(bytes)) {
-    decoded = to_utf8(bytes, *encoding);
+  if (const char* encoding = wide_encoding(bytes)) {
+    decoded = to_utf8(bytes, encoding);
     if (!decoded.ok()) return decoded;
     bytes = decoded.text;
   }
@@ -240,7 +205,8 @@ CleanText clean_text(std::string_view bytes) {
         std::ranges::find_if(bytes, [](char c) { return c == '\n' || c == '\r' || c == '\0'; });
     result.text += take(bytes, static_cast<size_t>(end - bytes.begin()));
     if (bytes.starts_with('\0')) {
-      return failure(fmt::format("the file is not text: line {} contains a zero byte", number));
+      return failure(fmt::format(
+          "the file is not text: line {} contains a zero byte. Save text as UTF-8", number));
     }
     if (!take(bytes, bytes.starts_with("\r\n") ? 2 : 1).empty()) result.text += '\n';
   }
@@ -256,7 +222,7 @@ CleanText read_clean_text(std::istream&& file, size_t bytes_max) try {
     bytes.resize(size + kChunkBytes);
     file.read(bytes.data() + size, kChunkBytes);
     bytes.resize(size + static_cast<size_t>(file.gcount()));
-    if (size == 0 && file && !wide_encoding(bytes)) {
+    if (size == 0 && file && wide_encoding(bytes) == nullptr) {
       if (CleanText start = clean_text(bytes); !start.ok()) return start;
     }
     const std::streamsize left = file ? std::max<std::streamsize>(0, file.rdbuf()->in_avail()) : 0;
@@ -335,9 +301,7 @@ CleanText plain_number(std::string_view name, std::string_view text) {
 std::optional<std::chrono::milliseconds> parse_time_span(std::string_view text,
                                                          std::chrono::milliseconds longest) {
   const bool lacks_unit = plain_number("", text).ok();
-  const std::string digits = plain_number("ms", text).text;
-  int64_t ms = 0;
-  std::from_chars(digits.data(), digits.data() + digits.size(), ms);
+  const int64_t ms = whole_integer<int64_t>(plain_number("ms", text).text).value_or(0);
   if (lacks_unit || ms <= 0 || ms > longest.count()) return {};
   return std::chrono::milliseconds(ms);
 }

@@ -19,9 +19,9 @@ struct CleanText {
   bool ok() const { return error.empty(); }
 };
 
-// Returns `bytes` as UTF-8 without byte order marks, and with '\n' at the ends of lines. Recognises
-// UTF-16 and UTF-32. Refuses what is no text, such as a compressed file. Bytes that are not valid
-// UTF-8 stay as they are, because they do no harm in a comment.
+// Returns `bytes` as UTF-8 without byte order marks, and with '\n' at the ends of lines. Converts
+// UTF-16 and UTF-32 that have such a mark. Refuses what is no text, such as a compressed file.
+// Bytes that are not valid UTF-8 stay as they are, because they do no harm in a comment.
 CleanText clean_text(std::string_view bytes);
 
 // Returns clean_text() of all that `file` contains. Stops reading as soon as there are more than

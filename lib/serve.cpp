@@ -22,6 +22,7 @@
 
 #include "core/text.h"
 #include "lib/cli/command_line.h"
+#include "lib/cli/memory_limit.h"
 #include "net/posix/crash_line.h"
 #include "net/posix/posix_platform.h"
 #include "net/posix/service.h"
@@ -216,6 +217,7 @@ void run_until_ended(PosixPlatform& platform, Server& server, std::jthread& last
 int run(int argc, char** argv, const StateMachine& machine, LeaderListener* listener) {
   const std::string program = file_name_of_program(argc, argv);
   occupy_standard_descriptors();
+  exit_at_memory_limit(program, kExitEnvironment);
   // A write shall fail, or go to the terminal from the background, and not end or stop the process.
   for (const int signal : {SIGPIPE, SIGXFSZ, SIGTTOU}) std::signal(signal, SIG_IGN);
   CLI::App app{program + ": one node of a Tally cluster", program};

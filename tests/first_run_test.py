@@ -50,7 +50,7 @@ class FirstRun(unittest.TestCase):
     def test_any_other_run_builds_the_rest(self):
         for arguments in ("--seed 10", "--level server --scenario no-faults",
                           "--cluster tests/servers/forgetful/cluster.txtpb",
-                          "--scenario tests/releases/a741d6eb/failures/exit-shrunken.txtpb"):
+                          "--scenario tests/releases/e7e08a07/failures/exit-shrunken.txtpb"):
             self.assertEqual(self.targets_of(arguments), ["tallysim_run", "tallysim"], arguments)
             self.assertEqual(self.targets_of("--seed 4"), ["tallysim"])
             shutil.rmtree(self.home / "build")

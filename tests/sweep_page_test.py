@@ -86,15 +86,6 @@ class SweepPage(unittest.TestCase):
         self.expect_timeline(self.page_of("merge", *shards, code=1), self.found)
         self.assertIn("2/2 of seeds 1..2 is missing", self.page_of("merge", shards[0], code=1))
 
-    def test_a_report_draws_what_old_results_lack(self):
-        self.page_of("sweep", "--seeds", "1..1", *HANGS, code=1)
-        results = self.found / "sweep.json"
-        results.write_text(re.sub('"(stories|checkers)":', r'"no \1":', results.read_text()))
-        page = self.report(self.found)
-        self.expect_timeline(page, self.folder)
-        self.assertIn("The story of seed 1", page)
-        self.assertEqual(states(page), {"hang": "failed"})
-
     def test_a_command_that_ends_early_leaves_no_old_page(self):
         for command in ("sweep", "--seeds", "1..1", "--scenario", "none"), ("merge", self.results):
             self.page_of("sweep", "--seeds", "1..1", *HANGS, code=1)

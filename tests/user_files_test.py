@@ -36,7 +36,6 @@ def saved_forms(text):
     windows = text.replace("\n", "\r\n")
     return {"mark": text.encode("utf-8-sig"), "crlf": windows.encode(),
             "cr": text.replace("\n", "\r").encode(), "utf-16": windows.encode("utf-16"),
-            "utf-16 without a mark": text.encode("utf-16-be"),
             "no final newline": text.rstrip("\n").encode(),
             "blank lines": f"\n{text} \n\n".encode()}
 
@@ -78,7 +77,7 @@ class UserFilesTest(unittest.TestCase):
                 self.assertEqual(self.digest(form), clean)
         other = SCENARIO.replace("2000", "1")
         self.assertNotEqual(self.digest(other), clean)
-        self.assertEqual(self.digest(other, "--set", "raft.spare_delay_us = 2ms"), clean)
+        self.assertEqual(self.digest(other, "--set", "raft.deferral_us = 2ms"), clean)
 
     def test_a_bridge_without_a_peer_runs(self):
         self.digest(SCENARIO + "fault { kind: BRIDGE trigger { at_ms: 5 } target { node: 1 } "

@@ -27,6 +27,7 @@
 
 #include "core/counter/change.h"
 #include "core/counter/operations.h"
+#include "core/json.h"
 #include "core/records/request.h"
 #include "core/text.h"
 #include "core/user_text.h"
@@ -176,20 +177,21 @@ int print_counter_result(const ClusterFlags& flags, const CtlClient& client,
     const bool ok = done.outcome == Outcome::kOk;
     const bool answered = client.last_node() != kNoNode;
     const bool knows_age = ok && inc == nullptr && done.age != kAgeUnknown;
-    fmt::print(
-        "{{\"outcome\":{},\"value\":{},\"reason\":{},\"node\":{},\"trouble\":{},\"key\":{},"
-        "\"token\":{},\"age_ms\":{},\"confirmed_by\":{}}}\n",
-        json_string(to_string(done.outcome)), ok ? std::to_string(answer.value) : "null",
-        json_string(reason_text), answered ? std::to_string(client.last_node().value()) : "null",
-        ok || node_errors.empty() ? "null" : json_string(node_errors),
-        inc == nullptr ? "null" : json_string(inc->key),
-        ok ? fmt::format("\"{}:{}\"", done.term.value(), done.index.value()) : "null",
-        knows_age ? std::to_string(std::chrono::ceil<std::chrono::milliseconds>(done.age).count())
-                  : "null",
-        !ok || inc != nullptr     ? "null"
-        : done.age != Duration(0) ? "\"nobody\""
-        : done.by_lease           ? "\"lease\""
-                                  : "\"majority\"");
+    const char* confirmer = done.age != Duration(0) ? "nobody"
+                            : done.by_lease         ? "lease"
+                                                    : "majority";
+    const auto age =
+        std::chrono::ceil<std::chrono::milliseconds>(knows_age ? done.age : Duration(0));
+    flags.console.print_json(
+        {{"outcome", to_string(done.outcome)},
+         {"value", ok ? answer.value : Json()},
+         {"reason", reason_text},
+         {"node", answered ? client.last_node().value() : Json()},
+         {"trouble", ok ? Json() : Json::null_if_empty(node_errors)},
+         {"key", inc == nullptr ? Json() : inc->key},
+         {"token", ok ? fmt::format("{}:{}", done.term.value(), done.index.value()) : Json()},
+         {"age_ms", knows_age ? age.count() : Json()},
+         {"confirmed_by", ok && inc == nullptr ? confirmer : Json()}});
   }
   if (refused) return usage_error(fmt::format("no node accepts this client: {}", node_errors));
   // The request itself is wrong, or this client is not allowed to make it. Trying again would not
@@ -256,15 +258,16 @@ int print_outcome(const ClusterFlags& flags, const CtlClient& client, const Clie
   const bool expired = done.reason == Reason::kExpired;
   const CounterAnswer answer = first_answer(done.reply);
   if (flags.json) {
-    fmt::print("{{\"outcome\":\"{}\",\"value\":{},\"index\":{}}}\n",
-               applied   ? "applied"
-               : never   ? "never_applied"
-               : absent  ? "not_found"
-               : refused ? "refused"
-               : expired ? "expired"
-                         : "unknown",
-               applied ? std::to_string(answer.value) : "null",
-               applied || absent || refused ? std::to_string(done.index.value()) : "null");
+    const char* outcome = applied   ? "applied"
+                          : never   ? "never_applied"
+                          : absent  ? "not_found"
+                          : refused ? "refused"
+                          : expired ? "expired"
+                                    : "unknown";
+    flags.console.print_json(
+        {{"outcome", outcome},
+         {"value", applied ? answer.value : Json()},
+         {"index", applied || absent || refused ? done.index.value() : Json()}});
   }
   if (no_access) {
     return usage_error(fmt::format("no node accepts this client: {}", client.node_errors()));
@@ -311,12 +314,12 @@ int print_reply(const ClusterFlags& flags, const CtlClient& client, const Client
   const std::string node_errors = client.node_errors();
   const bool ok = done.outcome == Outcome::kOk;
   if (flags.json) {
-    fmt::print("{{\"outcome\":{},\"reply\":{},\"reason\":{},\"trouble\":{},\"token\":{}}}\n",
-               json_string(to_string(done.outcome)),
-               ok || reason == Reason::kRefused ? json_string(done.reply) : "null",
-               json_string(refused ? "refused" : to_string(reason)),
-               ok || node_errors.empty() ? "null" : json_string(node_errors),
-               ok ? fmt::format("\"{}:{}\"", done.term.value(), done.index.value()) : "null");
+    flags.console.print_json(
+        {{"outcome", to_string(done.outcome)},
+         {"reply", ok || reason == Reason::kRefused ? done.reply : Json()},
+         {"reason", refused ? "refused" : to_string(reason)},
+         {"trouble", ok ? Json() : Json::null_if_empty(node_errors)},
+         {"token", ok ? fmt::format("{}:{}", done.term.value(), done.index.value()) : Json()}});
   }
   if (refused) return usage_error(fmt::format("no node accepts this client: {}", node_errors));
   // The command or the query is not valid. The node has said what is wrong.
@@ -783,6 +786,12 @@ int run(int argc, char** argv) {
   flags.has_group = app.count("--group") > 0;
   flags.has_timeout = app.count("--timeout-ms") > 0;
   warn_of_idle_flags(app, flags.console);
+  // The other verbs print one answer at their end.
+  const bool tells_progress = *watch || *bench_verb || *counters || !change.verb.empty();
+  const auto patience = platform.call_at(platform.now() + std::chrono::seconds(2), [&] {
+    if (flags.console.shows_progress && !tells_progress)
+      flags.console.print_error("tallyctl: still waiting for the cluster\n");
+  });
   if (*log) {
     size_t problem_count = 0;
     for (std::string& path : dumped) {
@@ -847,7 +856,8 @@ int run(int argc, char** argv) {
     const std::string wrong = parse_key(asked, keyed);
     if (!wrong.empty()) return usage_error(wrong);
     if (is_expired_generated_key(asked.key)) {
-      if (flags.json) fmt::print("{{\"outcome\":\"expired\",\"value\":null,\"index\":null}}\n");
+      if (flags.json)
+        flags.console.print_json({{"outcome", "expired"}, {"value", Json()}, {"index", Json()}});
       fmt::print(stderr, "{}", kExpiredKeyMessage);
       return kExitUnknown;
     }

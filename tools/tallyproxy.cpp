@@ -23,7 +23,6 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <csignal>
 #include <cstdio>
 #include <deque>
@@ -34,6 +33,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/integers.h"
 #include "lib/cli/command_line.h"
 #include "net/posix/loop.h"
 #include "net/posix/posix_socket.h"
@@ -392,8 +392,7 @@ class Proxy {
     } else if (words[0] == "delay" && words.size() == 3) {
       uint64_t ms = 0;
       const std::string& text = words[2];
-      const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), ms);
-      if (code != std::errc() || end != text.data() + text.size() || ms > 60'000) {
+      if (!read_integer(text, ms) || ms > 60'000) {
         return fmt::format("'{}' is not a number of milliseconds from 0 to 60000", text);
       }
       link.delay = milliseconds(static_cast<int64_t>(ms));

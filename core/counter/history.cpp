@@ -1,22 +1,11 @@
 #include "core/counter/history.h"
 
-#include <fmt/format.h>
-
 #include <string_view>
 
-#include "core/text.h"
+#include "core/json.h"
 
 namespace tally {
 namespace {
-
-template <class Integer>
-void append_field(std::string_view key, Integer value, std::string& out) {
-  const fmt::format_int digits(value);
-  out += ",\"";
-  out += key;
-  out += "\":";
-  out.append(digits.data(), digits.size());
-}
 
 std::string_view to_string(Operation::Status status) {
   switch (status) {
@@ -32,33 +21,21 @@ std::string_view to_string(Operation::Status status) {
 
 void write_history_line(const Operation& operation, std::string& out) {
   const bool is_add = operation.kind == Operation::Kind::kAdd;
-  const fmt::format_int client(operation.client);
-  out += "{\"client\":";
-  out.append(client.data(), client.size());
-  append_field("seq", operation.sequence, out);
-  out += is_add ? ",\"op\":\"add\",\"counter\":" : ",\"op\":\"get\",\"counter\":";
-  append_json_string(operation.counter, out);
-  if (is_add) append_field("delta", operation.delta, out);
-  if (operation.lower) append_field("lower", *operation.lower, out);
-  if (operation.upper) append_field("upper", *operation.upper, out);
-  append_field("invoke", operation.invoke_ns, out);
-  if (operation.return_ns) {
-    append_field("return", *operation.return_ns, out);
-  } else {
-    out += ",\"return\":null";
-  }
-  out += ",\"status\":\"";
-  out += to_string(operation.status);
-  out += '"';
-  if (operation.status == Operation::Status::kOk && operation.has_value) {
-    append_field("value", operation.value, out);
-  }
-  if (operation.reject_reason == Operation::RejectReason::kBounds) {
-    out += ",\"reason\":\"bounds\"";
-  } else if (operation.reject_reason == Operation::RejectReason::kOverflow) {
-    out += ",\"reason\":\"overflow\"";
-  }
-  out += "}\n";
+  Json line = Json::object({{"client", operation.client},
+                            {"seq", operation.sequence},
+                            {"op", is_add ? "add" : "get"},
+                            {"counter", operation.counter}});
+  if (is_add) line.add("delta", operation.delta);
+  if (operation.lower) line.add("lower", operation.lower);
+  if (operation.upper) line.add("upper", operation.upper);
+  line.add({{"invoke", operation.invoke_ns},
+            {"return", operation.return_ns},
+            {"status", to_string(operation.status)}});
+  if (operation.status == Operation::Status::kOk && operation.has_value)
+    line.add("value", operation.value);
+  if (operation.reject_reason == Operation::RejectReason::kBounds) line.add("reason", "bounds");
+  if (operation.reject_reason == Operation::RejectReason::kOverflow) line.add("reason", "overflow");
+  out.append(line.text()).push_back('\n');
 }
 
 }  // namespace tally

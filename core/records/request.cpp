@@ -3,8 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <system_error>
+
+#include "core/integers.h"
+#include "core/json.h"
 
 namespace tally {
 namespace {
@@ -19,20 +21,13 @@ std::string_view take_word(std::string_view& text) {
   return word;
 }
 
-template <class Number>
-bool parse_number(std::string_view text, Number& number) {
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, number);
-  return stop == end && code == std::errc();
-}
-
 // Parses the word that says to which records a request applies: an ID such as "web-1", or a
 // selector such as "{env=prod}". Either can be followed by a version, as in "web-1@12".
 std::string parse_target(std::string_view word, RecordRequest& request) {
   const size_t at = word.rfind('@');
   if (at != std::string_view::npos) {
     uint64_t version = 0;
-    if (!parse_number(word.substr(at + 1), version)) {
+    if (!read_integer(word.substr(at + 1), version)) {
       return fmt::format("'{}': the version after '@' is not a number", word);
     }
     request.version = version;
@@ -85,7 +80,7 @@ std::string parse_page(std::string_view text, RecordRequest& request) {
       request.after = value;
     } else if (word != "limit") {
       return fmt::format("'{} {}' is not valid. Write 'after ID' or 'limit N'", word, value);
-    } else if (!parse_number(value, request.limit) || request.limit == 0 ||
+    } else if (!read_integer(value, request.limit) || request.limit == 0 ||
                request.limit > kRequestRecordCountMax) {
       return fmt::format("the limit '{}' is not a number from 1 to {}", value,
                          kRequestRecordCountMax);
@@ -152,34 +147,30 @@ std::string_view next_page_cursor(std::string_view reply) {
 }
 
 std::string record_reply_json(std::string_view reply, LogIndex index) {
-  // The IDs and labels need no escaping, because they cannot contain characters that are special in
-  // JSON.
-  std::string records;
+  const auto number = [](std::string_view digits) { return Json::verbatim(std::string(digits)); };
+  Json records = Json::array();
   for (size_t end = reply.find('\n'); end != std::string_view::npos; end = reply.find('\n')) {
     std::string_view line = reply.substr(0, end);
     reply.remove_prefix(end + 1);
     const std::string_view target = take_word(line);
     const size_t at = target.find('@');
-    std::string labels;
+    Json labels = Json::object();
     for (std::string_view label = take_word(line); !label.empty(); label = take_word(line)) {
       const size_t equals = label.find('=');
-      labels += fmt::format("{}\"{}\":\"{}\"", labels.empty() ? "" : ",", label.substr(0, equals),
-                            label.substr(equals + 1));
+      labels.add(label.substr(0, equals), label.substr(equals + 1));
     }
-    records += fmt::format("{}{{\"id\":\"{}\",\"labels\":{{{}}},\"version\":{}}}",
-                           records.empty() ? "" : ",", target.substr(0, at), labels,
-                           target.substr(at + 1));
+    records.push(Json::object({{"id", target.substr(0, at)},
+                               {"labels", labels},
+                               {"version", number(target.substr(at + 1))}}));
   }
   const auto after_equals = [](std::string_view word) { return word.substr(word.find('=') + 1); };
   const std::string_view next = next_page_cursor(reply);
   const std::string_view version = after_equals(take_word(reply));
   const std::string_view count = take_word(reply);
-  if (count.starts_with("count=")) {
-    return fmt::format("{{\"count\":{},\"index\":{},\"version\":{}}}", after_equals(count),
-                       index.value(), version);
-  }
-  return fmt::format("{{\"records\":[{}],\"index\":{},\"version\":{}{}}}", records, index.value(),
-                     version, next.empty() ? "" : fmt::format(",\"next\":\"{}\"", next));
+  Json all = count.starts_with("count=") ? Json::object().add("count", number(after_equals(count)))
+                                         : Json::object().add("records", records);
+  all.add({{"index", index.value()}, {"version", number(version)}});
+  return (next.empty() ? all : all.add("next", next)).text();
 }
 
 }  // namespace tally

@@ -3,10 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <functional>
 #include <optional>
 #include <system_error>
+
+#include "core/integers.h"
 
 namespace tally {
 namespace {
@@ -33,13 +34,6 @@ bool is_dns_name(std::string_view text) {
     if (dot == std::string_view::npos) return true;
     text.remove_prefix(dot + 1);
   }
-}
-
-// Reads a 64-bit number. Returns false if `text` is anything else.
-bool parse_number(std::string_view text, int64_t& number) {
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, number);
-  return stop == end && code == std::errc();
 }
 
 // Returns the value of one label in `labels`, or nullopt if there is no such label. For example, if
@@ -142,7 +136,7 @@ std::string parse_requirement(std::string_view& text, Selector::Requirement& req
     requirement.values.emplace_back(value);
     return {};
   }
-  if (parse_number(value, requirement.number)) return {};
+  if (read_integer(value, requirement.number)) return {};
   return fmt::format("'>' and '<' need a whole number, not '{}'", value);
 }
 
@@ -202,7 +196,7 @@ bool Selector::Requirement::matches(std::string_view labels) const {
     return std::binary_search(values.begin(), values.end(), *value, std::less<>());
   };
   int64_t found = 0;
-  const auto is_number = [&] { return value && parse_number(*value, found); };
+  const auto is_number = [&] { return value && read_integer(*value, found); };
   switch (op) {
     case Operator::kIn: return value && is_listed();
     case Operator::kNotIn: return !value || !is_listed();

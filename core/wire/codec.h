@@ -24,14 +24,12 @@ namespace tally {
 inline constexpr uint16_t kWireVersion = 15;
 // The oldest version that this program understands. Old versions are supported so that the nodes of
 // a running cluster can be updated one after the other.
-inline constexpr uint16_t kWireVersionMin = 11;
+inline constexpr uint16_t kWireVersionMin = 14;
 
 // Returns the version to use on a connection: the newest that both ends know. `own` and `other` are
 // the newest versions of the two ends.
 // REQUIRES: the two ends know a common version.
 constexpr uint16_t common_version(uint16_t own, uint32_t other) {
-  // 0 means that the other program is too old to announce its version.
-  if (other == 0) return kWireVersionMin;
   return other < own ? static_cast<uint16_t>(other) : own;
 }
 

@@ -200,46 +200,6 @@ size_t append_body(const Struct& from, std::string& out) {
   return size;
 }
 
-// These functions clear the fields that were added in version 12 of the format, so that a receiver
-// with version 11 accepts the message. Clearing a field is enough, because protobuf leaves out
-// fields whose value is 0.
-void clear_v12_fields(AppendReply& reply) { reply.priority = 0; }
-void clear_v12_fields(ClientResponse& response) {
-  response.term = Term(0);
-  response.age = Duration(0);
-  response.by_lease = false;
-  if (response.reason == Reason::kNoMajority) response.reason = Reason::kNotLeader;
-}
-void clear_v12_fields(ClientRequest& request) {
-  if (auto* query = std::get_if<QueryRequest>(&request.operation)) {
-    query->at_least = {};
-    query->stale = false;
-  } else if (auto* read_index = std::get_if<ReadIndexRequest>(&request.operation)) {
-    read_index->term = Term(0);
-  } else if (auto* open = std::get_if<OpenSessionRequest>(&request.operation)) {
-    open->for_node = false;
-  }
-}
-
-// The same for version 13.
-void clear_v13_fields(AppendReply& reply) { reply.feature_level = FeatureLevel::k1; }
-void clear_v13_fields(ClientRequest& request) { request.follows_previous = false; }
-void clear_v13_fields(ClientResponse& response) {
-  if (response.reason == Reason::kNotUpdated) response.reason = Reason::kBadRequest;
-}
-
-// Appends the body of a message to `out`, in the format of protocol version `version`. This
-// function is for the message types that gained fields after version 11. For older versions, it
-// leaves those fields out.
-template <class Wire, class Struct>
-size_t append_versioned_body(const Struct& from, std::string& out, uint16_t version) {
-  if (version >= 13) return append_body<Wire>(from, out);
-  Struct old = from;
-  clear_v13_fields(old);
-  if (version < 12) clear_v12_fields(old);
-  return append_body<Wire>(old, out);
-}
-
 // ---- From protobuf to structs. Each function returns an error message, or "" on success.
 
 constexpr std::string_view kUndecodable = "its body cannot be decoded";
@@ -471,7 +431,6 @@ size_t encode_body(const Message& message, std::string& out, uint16_t version) {
     case WireType::kVoteReply: {
       VoteReply reply = std::get<VoteReply>(message);
       if (version < 15) reply.sent_at.reset();
-      if (version < 14) reply.abstains = false;
       return append_body<wire::VoteReply>(reply, out);
     }
     case WireType::kAppendRequest: {
@@ -482,13 +441,11 @@ size_t encode_body(const Message& message, std::string& out, uint16_t version) {
       return append_body<wire::AppendRequest>(old, out);
     }
     case WireType::kAppendReply:
-      return append_versioned_body<wire::AppendReply>(std::get<AppendReply>(message), out, version);
+      return append_body<wire::AppendReply>(std::get<AppendReply>(message), out);
     case WireType::kClientRequest:
-      return append_versioned_body<wire::ClientRequest>(std::get<ClientRequest>(message), out,
-                                                        version);
+      return append_body<wire::ClientRequest>(std::get<ClientRequest>(message), out);
     case WireType::kClientResponse:
-      return append_versioned_body<wire::ClientResponse>(std::get<ClientResponse>(message), out,
-                                                         version);
+      return append_body<wire::ClientResponse>(std::get<ClientResponse>(message), out);
     case WireType::kSnapshotRequest:
       return append_body<wire::SnapshotRequest>(std::get<SnapshotRequest>(message), out);
     case WireType::kSnapshotReply:

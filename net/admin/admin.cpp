@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "core/env.h"
+#include "core/json.h"
 #include "core/limits.h"
 #include "core/text.h"
 #include "net/admin/health.h"
@@ -31,80 +32,93 @@ Duration left_until(const Cluster& cluster, Time until) {
 // Returns a JSON array with one object for each peer of the node. Each object describes the
 // connection to the peer. If the node is the leader, the object also says how the node replicates
 // its log to the peer.
-std::string peers_json(const net::Status& status) {
-  std::string text;
+Json peers_json(const net::Status& status) {
+  Json all = Json::array();
   for (const net::Status::Peer& peer : status.peers()) {
-    text += fmt::format("{}{{\"id\":{},\"connected\":{},\"queued_bytes\":{},\"dropped\":{}",
-                        text.empty() ? "" : ",", peer.id(), peer.connected(), peer.queued_bytes(),
-                        peer.dropped_messages());
-    if (peer.without_tls()) text += ",\"without_tls\":true";
-    if (peer.differs_at() != 0) text += fmt::format(",\"differs_at\":{}", peer.differs_at());
-    if (!peer.error().empty()) text += fmt::format(",\"error\":{}", json_string(peer.error()));
-    if (!peer.refused_because().empty()) {
-      text += fmt::format(",\"refused_because\":{}", json_string(peer.refused_because()));
-    }
+    Json one = Json::object({{"id", peer.id()},
+                             {"connected", peer.connected()},
+                             {"queued_bytes", peer.queued_bytes()},
+                             {"dropped", peer.dropped_messages()}});
+    if (peer.without_tls()) one.add("without_tls", true);
+    if (peer.differs_at() != 0) one.add("differs_at", peer.differs_at());
+    if (!peer.error().empty()) one.add("error", peer.error());
+    if (!peer.refused_because().empty()) one.add("refused_because", peer.refused_because());
     if (!peer.replication().empty()) {
-      text += fmt::format(",\"replication\":{},\"match_index\":{},\"silent_ms\":{}",
-                          json_string(peer.replication()), peer.match_index(), peer.silent_ms());
+      one.add({{"replication", peer.replication()},
+               {"match_index", peer.match_index()},
+               {"silent_ms", peer.silent_ms()}});
     }
-    text += "}";
+    all.push(one);
   }
-  return "[" + text + "]";
+  return all;
 }
 
-std::string identity_json(const net::Status& status) {
-  return status.identity() == 0 ? "null" : json_string(identity_text(status.identity()));
+Json identity_json(const net::Status& status) {
+  return status.identity() == 0 ? Json() : identity_text(status.identity());
 }
 
-std::string node_json(const NodeAnswer& answer) {
-  if (answer.foreign) {
-    return fmt::format(
-        "{{\"id\":{},\"role\":\"foreign\",\"address\":{},\"identity\":{},\"error\":{}}}",
-        answer.id.value(), json_string(answer.address), identity_json(*answer.foreign),
-        json_string(answer.error));
-  }
-  if (!answer.error.empty()) {
-    return fmt::format("{{\"id\":{},\"role\":\"unreachable\",\"address\":{},\"error\":{}}}",
-                       answer.id.value(), json_string(answer.address), json_string(answer.error));
+Json node_json(const NodeAnswer& answer) {
+  if (answer.foreign || !answer.error.empty()) {
+    Json node = Json::object({{"id", answer.id.value()},
+                              {"role", answer.foreign ? "foreign" : "unreachable"},
+                              {"address", answer.address}});
+    if (answer.foreign) node.add("identity", identity_json(*answer.foreign));
+    return node.add("error", answer.error);
   }
   const net::Status& status = answer.message.status();
-  return fmt::format(
-      "{{\"id\":{},\"role\":{},\"address\":{},\"term\":{},\"leader\":{},\"first_index\":{},"
-      "\"last_index\":{},\"durable_index\":{},\"commit_index\":{},\"applied_index\":{},"
-      "\"snapshot_index\":{},\"counters\":{},\"sessions\":{},\"sessions_max\":{},\"keys\":{},"
-      "\"keys_max\":{},\"waiting\":{},"
-      "\"counters_max\":{},\"sessions_per_address_max\":{},\"sessions_refused\":{},"
-      "\"connections\":{},\"connections_without_tls\":{},\"insecure\":{},"
-      "\"disk_free_bytes\":{},\"disk_full\":{},\"disk_needed_bytes\":{},\"quorum_full\":{},"
-      "\"distrusted\":{},\"repairing\":{},"
-      "\"repair_index\":{},\"damage\":{},\"syncs\":{},\"uptime_ms\":{},"
-      "\"state_hash\":{},\"commit\":{},\"version\":{},\"group_version\":{},\"priority\":{}"
-      ",\"identity\":{},\"not_ready\":{},\"certificate_expires_at\":{},"
-      "\"sync_us\":{},\"disk_slow\":{},\"commit_us\":{},\"queued_writes\":{},\"queue_us\":{},"
-      "\"shed_requests\":{},\"overloaded\":{},"
-      "\"peers\":{}}}",
-      status.id(), json_string(status.role()), json_string(answer.address), status.term(),
-      status.leader(), status.first_index(), status.last_index(), status.durable_index(),
-      status.commit_index(), status.applied_index(), status.snapshot_index(), status.counters(),
-      status.sessions(), status.sessions_max(), status.keys(), status.keys_max(), status.waiting(),
-      status.counters_max(), status.sessions_per_address_max(), status.sessions_refused(),
-      status.connections(), status.connections_without_tls(), status.insecure(),
-      status.disk_free_bytes() == kUnknownFreeBytes ? "null"
-                                                    : std::to_string(status.disk_free_bytes()),
-      status.disk_full(), status.disk_needed_bytes(), status.quorum_full(),
-      status.distrusted() == 0 ? "null" : std::to_string(status.distrusted()), status.repairing(),
-      status.repair_index(), status.repairing() ? json_string(status.damage()) : "null",
-      status.sync_count(), status.uptime_ms(),
-      status.state_hash() == 0 && status.applied_index() > 0
-          ? "null"
-          : fmt::format("\"{:016x}\"", status.state_hash()),
-      json_string(status.commit()), status.wire_version(), status.group_wire_version(),
-      status.priority(), identity_json(status),
-      status.not_ready().empty() ? "null" : json_string(status.not_ready()),
-      status.certificate_expires_at() == 0 ? "null"
-                                           : std::to_string(status.certificate_expires_at()),
-      status.sync_us(), status.disk_slow(), status.commit_us(), status.queued_writes(),
-      status.queue_us(), status.shed_requests(), status.overloaded(), peers_json(status));
+  const bool knows_room = status.disk_free_bytes() != kUnknownFreeBytes;
+  const bool knows_hash = status.state_hash() != 0 || status.applied_index() == 0;
+  return Json::object(
+      {{"id", status.id()},
+       {"role", status.role()},
+       {"address", answer.address},
+       {"term", status.term()},
+       {"leader", status.leader()},
+       {"first_index", status.first_index()},
+       {"last_index", status.last_index()},
+       {"durable_index", status.durable_index()},
+       {"commit_index", status.commit_index()},
+       {"applied_index", status.applied_index()},
+       {"snapshot_index", status.snapshot_index()},
+       {"counters", status.counters()},
+       {"sessions", status.sessions()},
+       {"sessions_max", status.sessions_max()},
+       {"keys", status.keys()},
+       {"keys_max", status.keys_max()},
+       {"waiting", status.waiting()},
+       {"counters_max", status.counters_max()},
+       {"sessions_per_address_max", status.sessions_per_address_max()},
+       {"sessions_refused", status.sessions_refused()},
+       {"connections", status.connections()},
+       {"connections_without_tls", status.connections_without_tls()},
+       {"insecure", status.insecure()},
+       {"disk_free_bytes", knows_room ? status.disk_free_bytes() : Json()},
+       {"disk_full", status.disk_full()},
+       {"disk_needed_bytes", status.disk_needed_bytes()},
+       {"quorum_full", status.quorum_full()},
+       {"distrusted", Json::null_if_zero(status.distrusted())},
+       {"repairing", status.repairing()},
+       {"repair_index", status.repair_index()},
+       {"damage", status.repairing() ? status.damage() : Json()},
+       {"syncs", status.sync_count()},
+       {"uptime_ms", status.uptime_ms()},
+       {"state_hash", knows_hash ? fmt::format("{:016x}", status.state_hash()) : Json()},
+       {"commit", status.commit()},
+       {"version", status.wire_version()},
+       {"group_version", status.group_wire_version()},
+       {"priority", status.priority()},
+       {"identity", identity_json(status)},
+       {"not_ready", Json::null_if_empty(status.not_ready())},
+       {"certificate_expires_at",
+        status.certificate_expires_at() == 0 ? Json() : status.certificate_expires_at()},
+       {"sync_us", status.sync_us()},
+       {"disk_slow", status.disk_slow()},
+       {"commit_us", status.commit_us()},
+       {"queued_writes", status.queued_writes()},
+       {"queue_us", status.queue_us()},
+       {"shed_requests", status.shed_requests()},
+       {"overloaded", status.overloaded()},
+       {"peers", peers_json(status)}});
 }
 
 // If a node does not belong to the group, returns a line that says so, and what the user can do.
@@ -216,10 +230,10 @@ void print_snapshot_result(const ClusterFlags& flags, const SnapshotResult& resu
     return;
   }
   const bool ok = result.outcome == "ok";
-  flags.console.print("{{\"outcome\":{},\"value\":{},\"reason\":{},\"node\":{}}}\n",
-                      json_string(result.outcome),
-                      ok ? std::to_string(result.snapshot_index) : "null", json_string(result.text),
-                      result.node.value());
+  flags.console.print_json({{"outcome", result.outcome},
+                            {"value", ok ? result.snapshot_index : Json()},
+                            {"reason", result.text},
+                            {"node", result.node.value()}});
 }
 
 // Returns one SnapshotResult per node. Its `outcome` is empty if the node must still be asked to
@@ -543,17 +557,13 @@ int status_command(const ClusterFlags& flags, const Cluster& cluster) {
   }
   const std::optional<std::string> word = word_for(groups);
   if (flags.json) {
-    std::string nodes;
-    for (const NodeAnswer& answer : answers) {
-      nodes += (nodes.empty() ? "" : ",") + node_json(answer);
-    }
-    std::vector<std::string> healths;
-    for (const GroupHealth& group : groups) {
-      healths.push_back(fmt::format("{{\"name\":{},\"problem\":{}}}", json_string(group.name),
-                                    group.problem.empty() ? "null" : json_string(group.problem)));
-    }
-    flags.console.print("{{\"nodes\":[{}],\"identity\":{},\"groups\":[{}]}}\n", nodes,
-                        word ? json_string(*word) : "null", fmt::join(healths, ","));
+    Json nodes = Json::array();
+    for (const NodeAnswer& answer : answers) nodes.push(node_json(answer));
+    Json healths = Json::array();
+    for (const GroupHealth& group : groups)
+      healths.push(
+          Json::object({{"name", group.name}, {"problem", Json::null_if_empty(group.problem)}}));
+    flags.console.print_json({{"nodes", nodes}, {"identity", word}, {"groups", healths}});
   } else {
     print_table(flags, answers);
     if (word) flags.console.print("identity: {}\n", *word);
@@ -578,23 +588,25 @@ int members_command(const ClusterFlags& flags, const Cluster& cluster) {
                        [&](const auto& peer) { return peer.id() == id && peer.silent(); });
   };
   const net::Status unknown;
-  std::string json;
+  Json json = Json::array();
   for (const net::Member& member : (status == nullptr ? unknown : *status).members()) {
     const std::string address = address_of(member, answers);
     const std::string_view role = member.votes() ? "voter" : "learner";
     const bool leads = leader != nullptr && member.id() == leader->id();
     const bool is_running = !is_down(member.id());
     if (flags.json) {
-      json += fmt::format(
-          "{}{{\"id\":{},\"address\":{},\"role\":\"{}\",\"leads\":{},\"answers\":{}}}",
-          json.empty() ? "" : ",", member.id(), json_string(address), role, leads, is_running);
+      json.push(Json::object({{"id", member.id()},
+                              {"address", address},
+                              {"role", role},
+                              {"leads", leads},
+                              {"answers", is_running}}));
     } else {
       flags.console.print("node {}  {}  {}{}{}{}\n", member.id(), printable(address), role,
                           priority_text(member.id(), answers), leads ? ", leader" : "",
                           is_running ? "" : ", not responding");
     }
   }
-  if (flags.json) flags.console.print("{{\"members\":[{}]}}\n", json);
+  if (flags.json) flags.console.print_json({{"members", json}});
   if (leader != nullptr) return kExitDone;
   const NoLeader why = why_no_leader(flags, answers);
   flags.console.print_error("tallyctl: {}\n", why.text);
@@ -721,16 +733,18 @@ int transfer_command(const ClusterFlags& flags, const Cluster& cluster, uint64_t
   const bool as_asked = result.exit == kExitDone;
   if (!result.error.empty()) {
     if (flags.json) {
-      flags.console.print(
-          "{{\"outcome\":\"not_applied\",\"value\":null,\"reason\":{},\"node\":{}}}\n",
-          json_string(result.error), result.leader == 0 ? "null" : std::to_string(result.leader));
+      flags.console.print_json({{"outcome", "not_applied"},
+                                {"value", Json()},
+                                {"reason", result.error},
+                                {"node", Json::null_if_zero(result.leader)}});
     }
     flags.console.print_error("tallyctl: {}\n", result.error);
   } else if (flags.json) {
-    flags.console.print(
-        "{{\"outcome\":\"{}\",\"value\":null,\"reason\":{},\"node\":{},\"term\":{}}}\n",
-        as_asked ? "ok" : "not_applied", as_asked ? "\"none\"" : "\"another node leads\"",
-        result.leader, result.term);
+    flags.console.print_json({{"outcome", as_asked ? "ok" : "not_applied"},
+                              {"value", Json()},
+                              {"reason", as_asked ? "none" : "another node leads"},
+                              {"node", result.leader},
+                              {"term", result.term}});
   } else {
     flags.console.print("node {} is{} the leader, term {}\n", result.leader,
                         result.led_already ? " already" : "", result.term);

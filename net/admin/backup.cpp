@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/json.h"
 #include "net/admin/admin.h"
 #include "net/backup/backup_file.h"
 
@@ -192,12 +193,7 @@ std::optional<Failure> BackupRun::save_group(const Cluster& group) {
       failure = copy(group, node, read.index);
       if (!failure || failure->exit == kExitUsage || !file_.error().empty()) return failure;
     }
-    const auto is_old = [](const NodeAnswer& answer) {
-      return answer.message.has_status() && !answer.message.status().has_identity();
-    };
-    if (std::all_of(nodes.begin(), nodes.end(), is_old)) {
-      return Failure{"the nodes run a release without backups. Update at least one of them"};
-    }
+
     until = std::min(until, platform_.now() + timeout_of(flags_));
   }
   return failure;
@@ -233,11 +229,14 @@ void BackupRun::show_progress(const std::string& group) {
 
 void BackupRun::print_result() const {
   std::string groups;
+  Json groups_json = Json::array();
   for (const auto& [name, first] : saved_) {
     if (flags_.json) {
-      groups += fmt::format("{}{{\"name\":{},\"kind\":{},\"index\":{},\"records\":{},\"keys\":{}}}",
-                            groups.empty() ? "" : ",", json_string(name), json_string(first.kind()),
-                            first.index(), first.record_count(), first.key_count());
+      groups_json.push(Json::object({{"name", name},
+                                     {"kind", first.kind()},
+                                     {"index", first.index()},
+                                     {"records", first.record_count()},
+                                     {"keys", first.key_count()}}));
     } else {
       // A user's state machine need not count its records.
       const std::string count =
@@ -248,8 +247,10 @@ void BackupRun::print_result() const {
     }
   }
   if (flags_.json) {
-    flags_.console.print("{{\"outcome\":\"ok\",\"file\":{},\"bytes\":{},\"groups\":[{}]}}\n",
-                         json_string(file_.name()), file_.size(), groups);
+    flags_.console.print_json({{"outcome", "ok"},
+                               {"file", file_.name()},
+                               {"bytes", file_.size()},
+                               {"groups", groups_json}});
   } else {
     flags_.console.print("{}saved {} in {}\n", groups, counted(file_.size(), "byte"),
                          printable(file_.name()));
@@ -267,10 +268,7 @@ int take_backup(const ClusterFlags& flags, const Cluster& cluster, BackupOutput&
     run.print_result();
     return kExitDone;
   }
-  if (flags.json) {
-    flags.console.print("{{\"outcome\":\"not_applied\",\"reason\":{}}}\n",
-                        json_string(failure->text));
-  }
+  if (flags.json) flags.console.print_json({{"outcome", "not_applied"}, {"reason", failure->text}});
   flags.console.print_error("tallyctl: no backup was saved: {}\n", printable(failure->text));
   return failure->exit;
 }

@@ -7,6 +7,8 @@
 #include <string_view>
 #include <utility>
 
+#include "core/json.h"
+
 namespace tally::tools {
 
 struct Console {
@@ -18,6 +20,7 @@ struct Console {
   void print_error(fmt::format_string<Arguments...> format, Arguments&&... arguments) const {
     if (write_error) write_error(fmt::format(format, std::forward<Arguments>(arguments)...));
   }
+  void print_json(Json::Fields fields) const { print("{}", Json::object(fields).line()); }
 
   std::function<void(std::string_view)> write_output = {};
   std::function<void(std::string_view)> write_error = {};

@@ -7,6 +7,7 @@
 #include <map>
 #include <set>
 
+#include "core/json.h"
 #include "core/raft/members.h"
 #include "core/text.h"
 #include "net/admin/admin.h"
@@ -312,7 +313,7 @@ int identity_command(const ClusterFlags& flags, const Cluster& cluster) {
     const std::optional<std::string> word = is_hopeless ? std::nullopt : word_for(groups);
     if (!word && !is_hopeless && cluster.platform->now() < until) continue;
     if (flags.json) {
-      flags.console.print("{{\"identity\":{}}}\n", word ? json_string(*word) : "null");
+      flags.console.print_json({{"identity", word}});
     } else if (word) {
       flags.console.print("{}\n", *word);
     }
@@ -320,7 +321,7 @@ int identity_command(const ClusterFlags& flags, const Cluster& cluster) {
     if (const int exit = report_problems(flags, groups); exit != kExitDone) return exit;
     flags.console.print_error(
         "tallyctl: the cluster has no identity yet. It gets one when a majority, including the "
-        "leader, runs release 0.3.0 or later, and can write the file NODE\n");
+        "leader, can write the file NODE\n");
     return kExitNotApplied;
   }
 }

@@ -9,6 +9,7 @@
 #include <sstream>
 #include <utility>
 
+#include "core/json.h"
 #include "core/text.h"
 #include "net/server/config.h"
 
@@ -560,30 +561,28 @@ void MembersChanger::print_plan_json() const {
     for (const auto& [id, member] : members) {
       if (!member.votes()) learners.push_back(id);
     }
-    return fmt::format("\"voters\":[{}],\"learners\":[{}],\"majority\":{},\"may_fail\":{}",
-                       fmt::join(voters, ","), fmt::join(learners, ","), majority_of(voters.size()),
-                       further_failures_allowed(members, unavailable));
+    return Json::object({{"voters", Json::array_of(voters)},
+                         {"learners", Json::array_of(learners)},
+                         {"majority", majority_of(voters.size())},
+                         {"may_fail", further_failures_allowed(members, unavailable)}});
   };
-  std::string steps_json;
+  Json steps_json = Json::array();
   for (size_t step = 1; step < all.size(); ++step) {
-    std::string moved_json;
-    for (const net::Member& member : moved(all[step - 1], all[step])) {
-      moved_json += fmt::format("{}{{\"id\":{},\"address\":{}}}", moved_json.empty() ? "" : ",",
-                                member.id(), json_string(member.address()));
-    }
-    steps_json += fmt::format(
-        "{}{{{},\"may_fail_during\":{},\"moved\":[{}]}}", step == 1 ? "" : ",",
-        members_json(all[step]),
-        further_failures_allowed_during(all[step - 1], all[step], unavailable), moved_json);
+    Json moved_json = Json::array();
+    for (const net::Member& member : moved(all[step - 1], all[step]))
+      moved_json.push(Json::object({{"id", member.id()}, {"address", member.address()}}));
+    steps_json.push(members_json(all[step]).add(
+        {{"may_fail_during",
+          further_failures_allowed_during(all[step - 1], all[step], unavailable)},
+         {"moved", moved_json}}));
   }
-  std::string behind_json;
-  for (const auto& [id, lag] : lags()) {
-    behind_json +=
-        fmt::format("{}{{\"id\":{},\"lacks\":{}}}", behind_json.empty() ? "" : ",", id, lag);
-  }
-  flags_.console.print(
-      "{{\"outcome\":\"planned\",\"now\":{{{}}},\"steps\":[{}],\"silent\":[{}],\"behind\":[{}]}}\n",
-      members_json(all.front()), steps_json, fmt::join(silent_ids, ","), behind_json);
+  Json behind_json = Json::array();
+  for (const auto& [id, lag] : lags()) behind_json.push(Json::object({{"id", id}, {"lacks", lag}}));
+  flags_.console.print_json({{"outcome", "planned"},
+                             {"now", members_json(all.front())},
+                             {"steps", steps_json},
+                             {"silent", Json::array_of(silent_ids)},
+                             {"behind", behind_json}});
 }
 
 std::string MembersChanger::send(const MemberMap& from, const MemberMap& to) {
@@ -662,10 +661,9 @@ std::string MembersChanger::change_members_to(const MemberMap& target) {
 
 int MembersChanger::finish(const std::string& error, int exit) {
   if (flags_.json) {
-    flags_.console.print("{{\"outcome\":\"{}\",\"reason\":{},\"voters\":[{}]}}\n",
-                         error.empty() ? "ok" : "not_applied",
-                         error.empty() ? "\"none\"" : json_string(error),
-                         fmt::join(voters_in(members_of(leader_)), ","));
+    flags_.console.print_json({{"outcome", error.empty() ? "ok" : "not_applied"},
+                               {"reason", error.empty() ? "none" : error},
+                               {"voters", Json::array_of(voters_in(members_of(leader_)))}});
   } else if (error.empty()) {
     flags_.console.print("{}\n", describe(members_of(leader_)));
   }

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "core/json.h"
 #include "core/text.h"
 #include "net/admin/admin.h"
 
@@ -108,14 +109,12 @@ void print_result(const ClusterFlags& flags, const std::vector<Group>& groups, s
     }
     return;
   }
-  std::vector<std::string> leaders;
-  for (const Group& group : groups) {
-    leaders.push_back(fmt::format("{}:{}", json_string(group.cluster.group),
-                                  group.leader == 0 ? "null" : std::to_string(group.leader)));
-  }
-  flags.console.print("{{\"outcome\":\"{}\",\"moved\":{},\"leaders\":{{{}}}}}\n",
-                      exit == kExitDone ? "ok" : "not_applied", moved_count,
-                      fmt::join(leaders, ","));
+  Json leaders = Json::object();
+  for (const Group& group : groups)
+    leaders.add(group.cluster.group, Json::null_if_zero(group.leader));
+  flags.console.print_json({{"outcome", exit == kExitDone ? "ok" : "not_applied"},
+                            {"moved", moved_count},
+                            {"leaders", leaders}});
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/json.h"
 #include "core/packed.h"
 #include "core/raft/new_group.h"
 #include "core/raft/raft.h"
@@ -479,15 +480,14 @@ int unsafe_recover(Platform& platform, const ClusterFlags& cluster,
   if (error.empty() && flags.accepts_loss) error = survivor.remove_others();
   const uint64_t self = survivor.identity().node_id.value();
   if (cluster.json) {
-    console.print(
-        "{{\"outcome\":\"{}\",\"reason\":{},\"node\":{},\"last_index\":{},\"last_term\":{},"
-        "\"left_behind\":[{}],\"damage\":{}}}\n",
-        !error.empty()       ? "not_applied"
-        : flags.accepts_loss ? "ok"
-                             : "planned",
-        error.empty() ? "\"none\"" : json_string(error), self, last.index.value(),
-        last.term.value(), fmt::join(left, ","),
-        survivor.damage().empty() ? "null" : json_string(survivor.damage()));
+    const char* outcome = !error.empty() ? "not_applied" : flags.accepts_loss ? "ok" : "planned";
+    console.print_json({{"outcome", outcome},
+                        {"reason", error.empty() ? "none" : error},
+                        {"node", self},
+                        {"last_index", last.index.value()},
+                        {"last_term", last.term.value()},
+                        {"left_behind", Json::array_of(left)},
+                        {"damage", Json::null_if_empty(survivor.damage())}});
   } else if (error.empty() && flags.accepts_loss) {
     print_done(console, survivor.node_file().group(), self, left);
   } else if (error.empty()) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "core/json.h"
 #include "core/text.h"
 
 namespace tally {
@@ -92,7 +93,7 @@ Preconditions::Verdict Preconditions::judge(bool exists, std::string_view tag) c
 }
 
 HttpResponse http_error(int code, std::string_view error) {
-  return {.code = code, .body = fmt::format("{{\"error\":{}}}", json_string(error))};
+  return {.code = code, .body = Json::object({{"error", error}}).text()};
 }
 
 std::string encode_response(const HttpResponse& response, const HttpFraming& framing,

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "core/text.h"
 
 namespace tally {
 namespace {
@@ -17,12 +18,6 @@ namespace {
 constexpr std::string_view kSpace = " \t";
 // So many of a request's first bytes are kept, to tell an unknown method from another protocol.
 constexpr size_t kBeginningBytes = 32;
-
-std::string lower_case(std::string_view text) {
-  std::string lower(text);
-  for (char& c : lower) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  return lower;
-}
 
 std::string_view trimmed(std::string_view text) {
   text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));

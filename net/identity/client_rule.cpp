@@ -50,17 +50,12 @@ std::string doubt_text(const IdentityClaim& witness, size_t count, size_t listed
 bool KeptIdentity::choose(const std::vector<IdentityClaim>& claims,
                           const std::vector<std::string>& asked, bool may_wait) {
   CHECK(must_choose(), "a client changes its cluster");
-  // Beside a node with an identity, one without has no say, unless its release shows that it is of
-  // another cluster.
-  const bool are_old_apart = std::ranges::any_of(claims, &IdentityClaim::all_know_identities);
+  // Beside a node with an identity, one without has no say.
   const bool has_identity = std::ranges::any_of(claims, &IdentityClaim::identity);
-  const auto has_say = [&](const IdentityClaim& claim) {
-    return claim.identity != 0 || !has_identity || (claim.predates_identities && are_old_apart);
-  };
   std::map<uint64_t, Witnesses> clusters;
   size_t most_answers = 0;
   for (const IdentityClaim& claim : claims) {
-    if (!has_say(claim)) continue;
+    if (claim.identity == 0 && has_identity) continue;
     clusters[claim.identity].push_back(&claim);
     most_answers = std::max(most_answers, clusters[claim.identity].size());
   }
@@ -95,21 +90,14 @@ bool KeptIdentity::choose(const std::vector<IdentityClaim>& claims,
 
 bool KeptIdentity::admit(const IdentityClaim& claim) {
   const auto& told = options_->told;
-  if (claim.identity == 0) {
-    return !told &&
-           (value_ == 0 ? trusts_nameless_ : may_be_in_update_ && claim.predates_identities);
-  }
+  if (claim.identity == 0) return !told && value_ == 0 && trusts_nameless_;
   if (value_ == 0 && told && told->contains(claim.identity)) value_ = claim.identity;
-  if (claim.identity != value_) return false;
-  if (claim.all_know_identities) may_be_in_update_ = false;
-  return true;
+  return claim.identity == value_;
 }
 
 std::string KeptIdentity::objection(uint64_t identity) const {
   if (is_unconfirmed()) return doubt_;
-  if (identity == 0) {
-    return "it does not know its cluster's identity: it is new, or runs a release before 0.3.0";
-  }
+  if (identity == 0) return "it is new, and does not know its cluster's identity";
   const std::string its = "its identity is " + identity_text(identity);
   if (value_ != 0) {
     return fmt::format(

@@ -22,10 +22,8 @@ struct IdentityOptions {
 
 // What a node says about its group.
 struct IdentityClaim {
-  uint64_t identity = 0;  // 0: it knows none
-  bool predates_identities = false;
-  bool all_know_identities = false;  // no member runs a release that predates them
-  std::string address = {};          // at which the client has reached the node
+  uint64_t identity = 0;     // 0: it knows none
+  std::string address = {};  // at which the client has reached the node
   // The other members. A node that waits to be added names those that it expects to join.
   std::vector<std::string> member_addresses = {};
   bool was_added = false;
@@ -61,7 +59,6 @@ class KeptIdentity {
  private:
   std::shared_ptr<const IdentityOptions> options_;
   uint64_t value_ = 0;
-  bool may_be_in_update_ = true;
   // The results of the last choice without an identity.
   bool trusts_nameless_ = false;
   std::string doubt_;

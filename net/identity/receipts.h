@@ -38,7 +38,7 @@ class Receipts {
   net::Receipt own_;
   uint64_t batch_at_start_ = UINT64_MAX;  // stays so if the node knew of a loss when it started
   uint64_t earlier_batch_ = 0;
-  uint64_t undated_batch_ = 0;  // peers before release 0.4.0 cannot keep the process
+  uint64_t undated_batch_ = 0;  // from files NODE of releases before 0.4.0, without a process
   LogIndex members_index_;      // of the newest list that an earlier process knew to be committed
 };
 

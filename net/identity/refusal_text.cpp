@@ -97,7 +97,6 @@ std::string refusal_text(const net::Hello& hello, net::Refusal refusal, const No
       return fmt::format("it asks for {}, but the group stores {} on this node",
                          hello.kind().substr(0, 100), kind);
     case net::REFUSAL_OTHER_IDENTITY:
-      // tallyctl 0.3.0 searches this text and the next for "different data directory".
       return fmt::format(
           "{} to the cluster with the identity {}, but this node has the identity {}{}",
           id == 0 ? "the client keeps" : fmt::format("node {} belongs", id),

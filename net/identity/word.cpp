@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include <charconv>
+#include "core/integers.h"
 
 namespace tally {
 
@@ -18,11 +18,10 @@ std::optional<std::set<uint64_t>> parse_identity_word(std::string_view word) {
   word = word.substr(0, word.find_last_not_of(" \t\r\n") + 1);  // it may come from a file
   for (std::set<uint64_t> identities; word.size() >= kDigits; word.remove_prefix(kDigits + 1)) {
     uint64_t identity = 0;
-    const char* end = word.data() + kDigits;
-    if (std::from_chars(word.data(), end, identity, 16).ptr != end || identity == 0) break;
+    if (!read_integer(word.substr(0, kDigits), identity, 16) || identity == 0) break;
     identities.insert(identity);
     if (word.size() == kDigits) return identities;
-    if (*end != '.') break;
+    if (word[kDigits] != '.') break;
   }
   return std::nullopt;
 }

@@ -11,9 +11,6 @@
 
 namespace tally {
 
-// The first version of the message format whose nodes know identities.
-inline constexpr uint32_t kFirstVersionWithIdentities = 13;
-
 std::string identity_text(uint64_t identity);
 std::string identity_word(const std::set<uint64_t>& identities);
 // Returns nullopt if `word` is no such word.

@@ -7,7 +7,6 @@
 #include <initializer_list>
 #include <set>
 
-#include "core/json_syntax.h"
 #include "core/records/selector.h"
 #include "core/user_text.h"
 
@@ -77,14 +76,12 @@ RecordBody read_record_body(std::string_view bytes, const RecordBodyOptions& opt
   if (!clean.ok()) return {.error = "the body cannot be read: " + clean.error};
   const std::string& json = clean.text;
   if (trimmed(json).empty()) return refuse("the body is empty");
-  if (const std::string error = json_syntax_error(json, kRecordBodyDepthMax); !error.empty()) {
-    return refuse("the body is not valid JSON at " + error);
-  }
   dom::parser parser;
   dom::element top;
   if (parser.allocate(json.size(), kRecordBodyDepthMax + 1) != simdjson::SUCCESS ||
       parser.parse(json).get(top) != simdjson::SUCCESS) {
-    return refuse("the body has a number that is too large");
+    // simdjson's words differ between its versions, so they must not reach a simulated run.
+    return refuse("the body is not valid JSON in UTF-8, is nested too deep, or has a huge number");
   }
   dom::object object;
   if (top.get(object) != simdjson::SUCCESS) return refuse("the body is not an object");

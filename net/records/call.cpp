@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <utility>
 
+#include "core/integers.h"
 #include "core/records/request.h"
 #include "net/records/body.h"
 
@@ -23,9 +23,7 @@ std::string url_decode(std::string_view text, char plus = '+') {
   std::string result;
   for (size_t i = 0; i < text.size(); ++i) {
     unsigned char byte = 0;
-    const char* digits = text.data() + i + 1;
-    if (text[i] == '%' && i + 2 < text.size() &&
-        std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2) {
+    if (text[i] == '%' && i + 2 < text.size() && read_integer(text.substr(i + 1, 2), byte, 16)) {
       result += static_cast<char>(byte);
       i += 2;
     } else {
@@ -147,11 +145,8 @@ std::variant<RecordCall, HttpResponse> to_record_call(const HttpRequest& http) {
 }
 
 uint64_t record_version_in(std::string_view reply) {
-  uint64_t version = 0;
   const size_t at = reply.find('@');
-  if (at == std::string_view::npos) return 0;
-  std::from_chars(reply.data() + at + 1, reply.data() + reply.size(), version);
-  return version;
+  return at == reply.npos ? 0 : leading_integer<uint64_t>(reply.substr(at + 1)).value_or(0);
 }
 
 std::optional<HttpResponse> judge_preconditions(const RecordCall& call, uint64_t version) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "core/text.h"
+
 namespace tally {
 namespace {
 
@@ -136,14 +138,12 @@ constexpr std::array kUnsupportedCommands{
                        "to change a counter only within limits, use TALLY.INCRBY with MIN and MAX"},
 };
 
-char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; }
-
 }  // namespace
 
 bool equals_ignoring_case(std::string_view text, std::string_view lowercase) {
   return text.size() == lowercase.size() &&
          std::equal(text.begin(), text.end(), lowercase.begin(),
-                    [](char a, char b) { return lower(a) == b; });
+                    [](char a, char b) { return lower_letter(a) == b; });
 }
 
 std::span<const RedisCommand> redis_commands() { return kCommands; }

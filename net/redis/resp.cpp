@@ -7,6 +7,8 @@
 #include <charconv>
 #include <optional>
 
+#include "core/integers.h"
+
 namespace tally {
 namespace {
 
@@ -196,9 +198,7 @@ RespStatus parse_command(std::string_view bytes, const RespLimits& limits, RespC
 }
 
 bool parse_integer(std::string_view text, int64_t& value) {
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, value);
-  if (text.empty() || code != std::errc() || stop != end) return false;
+  if (!read_integer(text, value)) return false;
   const size_t first_digit = text.front() == '-' ? 1 : 0;
   return text[first_digit] != '0' || text.size() == 1;  // like Redis, do not accept "-0"
 }

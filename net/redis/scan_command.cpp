@@ -1,11 +1,11 @@
 #include "net/redis/scan_command.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "core/integers.h"
 #include "net/redis/errors.h"
 
 namespace tally {
@@ -60,9 +60,7 @@ struct ScanOptions {
 
 // SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]. Returns an error, or an empty text.
 std::string_view read_scan_options(std::span<const std::string_view> words, ScanOptions& options) {
-  const char* end = words[1].data() + words[1].size();
-  const auto [stop, code] = std::from_chars(words[1].data(), end, options.cursor);
-  if (code != std::errc() || stop != end) return "ERR invalid cursor";
+  if (!read_integer(words[1], options.cursor)) return "ERR invalid cursor";
   for (size_t i = 2; i < words.size(); i += 2) {
     if (i + 1 == words.size()) return kSyntaxError;
     if (equals_ignoring_case(words[i], "match")) {

@@ -4,12 +4,12 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <optional>
 #include <span>
 #include <utility>
 
 #include "core/counter/marks.h"
+#include "core/integers.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "net/redis/errors.h"
@@ -85,9 +85,7 @@ std::optional<SessionId> parse_session(std::string_view text) {
   const size_t dash = text.find('-');
   if (dash == std::string_view::npos || text.size() != dash + 1 + 2 * kWordDigits) return {};
   const auto read = [](std::string_view digits, uint64_t& value) {
-    const char* end = digits.data() + digits.size();
-    const auto [stop, code] = std::from_chars(digits.data(), end, value, 16);
-    return code == std::errc() && stop == end;
+    return read_integer(digits, value, 16);
   };
   SessionId session;
   const bool valid = read(text.substr(0, dash), session.number) &&

@@ -29,8 +29,7 @@ std::optional<RedisUser::Hash> parse_hash(std::string_view text) {
   if (text.size() != 2 * hash.size()) return {};
   for (size_t i = 0; i < text.size(); ++i) {
     constexpr std::string_view kDigits = "0123456789abcdef";
-    const bool is_upper = text[i] >= 'A' && text[i] <= 'F';  // as PowerShell prints hashes
-    const size_t digit = kDigits.find(is_upper ? static_cast<char>(text[i] - 'A' + 'a') : text[i]);
+    const size_t digit = kDigits.find(lower_letter(text[i]));  // PowerShell prints capitals
     if (digit == std::string_view::npos) return {};
     hash[i / 2] = static_cast<uint8_t>(size_t{hash[i / 2]} << 4 | digit);
   }

@@ -7,12 +7,12 @@
 #include <google/protobuf/text_format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <memory>
 #include <sstream>
 #include <type_traits>
 
 #include "core/check.h"
+#include "core/integers.h"
 #include "core/proto_errors.h"
 #include "core/proto_text.h"
 #include "core/raft/raft.h"
@@ -300,8 +300,7 @@ std::vector<ServerOption> make_table() {
 std::string parse_number(const std::string& text, const ServerOption& option, uint64_t& number) {
   const CleanText plain = plain_number(option.name, text);
   if (!plain.ok()) return plain.error;
-  const char* digits = plain.text.data();
-  const bool parsed = std::from_chars(digits, digits + plain.text.size(), number).ec == std::errc();
+  const bool parsed = read_integer(plain.text, number);
   if (parsed && number >= option.value_min && number <= option.value_max) return {};
   return fmt::format("'{}' is not a whole number from {} to {}", text, option.value_min,
                      option.value_max);
@@ -752,9 +751,7 @@ std::string parse_members(const std::string& text, std::vector<PeerAddress>& mem
     const size_t equals = part.find('=');
     const std::string_view digits = trimmed(part.substr(0, equals));
     uint64_t id = 0;
-    const char* id_end = digits.data() + digits.size();
-    const auto [stop, code] = std::from_chars(digits.data(), id_end, id);
-    if (equals == std::string_view::npos || code != std::errc() || stop != id_end || id == 0) {
+    if (equals == std::string_view::npos || !read_integer(digits, id) || id == 0) {
       return fmt::format(
           "{} does not name a node. Write ID=HOST:PORT for each node, with commas between them",
           excerpt(part));

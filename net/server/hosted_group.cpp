@@ -84,7 +84,6 @@ NodeConfig node_config(Platform& platform, const ServerOptions& options, const I
   config.raft.seed = platform.random_word();
   config.raft.priority = options.priority;
   config.raft.lease = options.lease;
-  if (options.wire_version < 13) config.raft.feature_level = FeatureLevel::k1;
   // The leader may delay new entries for a follower that it does not need for a quorum. Keep this
   // delay short, because the leader will suddenly need that follower if another one fails.
   config.raft.deferral = std::min(kDeferral, options.heartbeat_interval);

@@ -267,9 +267,6 @@ std::vector<MetricFamily> Metrics::collect(const net::Status& status) const {
   for (size_t i = 0; i < kNoteCount; ++i) {
     if (notes_[i] > 0) add_value(notes, notes_[i], {{"note", std::string(kNoteNames[i])}});
   }
-  if (const uint64_t count = notes_[static_cast<size_t>(NoteKind::commands_share_entry)]) {
-    add_value(notes, count, {{"note", std::string(kCommandsShareEntryAlias)}});
-  }
   families.push_back(std::move(notes));
   MetricFamily latency =
       family("tally_stage_seconds",

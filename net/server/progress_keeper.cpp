@@ -57,7 +57,7 @@ void ProgressKeeper::update_members(const Raft& raft, Transport& transport) {
 void ProgressKeeper::report_progress(Time at, const Node& node, uint64_t batch,
                                      Transport& transport) {
   const bool has_news = identity_keeper_.step(node.raft());
-  transport.announce_identity(node.feature_level() >= FeatureLevel::k2);
+  transport.announce_identity();
   if (!has_news && at < progress_due_at_) return;
   progress_due_at_ = next_multiple(at, kProgressReportInterval);
   net::LogProgress progress;

@@ -3,10 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <system_error>
 
 #include "core/check.h"
+#include "core/integers.h"
+#include "core/text.h"
 
 namespace tally {
 namespace {
@@ -14,20 +15,12 @@ namespace {
 constexpr size_t kV4Offset = 12;
 constexpr size_t kGroupCount = 8;
 
-// Returns nullopt unless all of `text` is a number.
-std::optional<uint32_t> parse_number(std::string_view text, int base) {
-  uint32_t number = 0;
-  const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), number, base);
-  if (code != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 std::optional<uint32_t> parse_v4(std::string_view text) {
   uint32_t ip = 0;
   for (int i = 0; i < 4; ++i) {
     const size_t end = i < 3 ? text.find('.') : text.size();
     if (end == std::string_view::npos) return std::nullopt;
-    const std::optional<uint32_t> number = parse_number(text.substr(0, end), 10);
+    const std::optional<uint32_t> number = whole_integer<uint32_t>(text.substr(0, end));
     // The system's resolver reads a number with a leading zero as octal. Leave those to it.
     if (!number || *number > 255 || (end > 1 && text.front() == '0')) return std::nullopt;
     ip = ip << 8 | *number;
@@ -48,7 +41,7 @@ std::optional<std::vector<uint32_t>> parse_groups(std::string_view text, bool en
       groups.insert(groups.end(), {*ip >> 16, *ip & 0xffff});
       break;
     }
-    const std::optional<uint32_t> group = parse_number(part, 16);
+    const std::optional<uint32_t> group = whole_integer<uint32_t>(part, 16);
     if (!group || part.size() > 4) return std::nullopt;
     groups.push_back(*group);
   }
@@ -154,7 +147,7 @@ std::string parse_address(const std::string& address, std::string& host, std::st
     return make_error("has an IPv6 address without brackets", "[::1]:8081");
   }
   if (host.empty()) return make_error("has no host");
-  const std::optional<uint32_t> number = parse_number(port, 10);
+  const std::optional<uint32_t> number = whole_integer<uint32_t>(port);
   if (!number || *number > 65535) return make_error("has no valid port (a number up to 65535)");
   return {};
 }
@@ -163,7 +156,7 @@ std::optional<HostAndPort> HostAndPort::parse(const std::string& address) {
   HostAndPort parts;
   std::string digits;
   if (!parse_address(address, parts.host, digits).empty()) return std::nullopt;
-  parts.port = static_cast<uint16_t>(parse_number(digits, 10).value_or(0));
+  parts.port = static_cast<uint16_t>(whole_integer<uint32_t>(digits).value_or(0));
   return parts;
 }
 
@@ -177,9 +170,7 @@ bool is_same_address(const std::string& a, const std::string& b) {
     const std::optional<HostAndPort> parts = HostAndPort::parse(address);
     if (!parts) return address;
     if (const std::optional<SocketAddress> number = parts->numeric()) return number->text();
-    std::string text = parts->text();
-    for (char& c : text) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    return text;
+    return lower_case(parts->text());
   };
   return normal(a) == normal(b);
 }

@@ -15,15 +15,9 @@ constexpr Duration kRetryAfter = std::chrono::milliseconds(50);
 // How long a new client waits for the other nodes after the first has answered its handshake.
 constexpr Duration kPatience = std::chrono::milliseconds(500);
 
-IdentityClaim claim_in(const net::HelloReply& reply) {
-  return {reply.identity(), reply.wire_version() < kFirstVersionWithIdentities,
-          reply.all_know_identities()};
-}
-
 IdentityClaim claim_with_addresses(const std::string& address, const net::HelloReply& reply) {
-  IdentityClaim claim = claim_in(reply);
-  claim.address = address;
-  claim.was_added = reply.was_added();
+  IdentityClaim claim{
+      .identity = reply.identity(), .address = address, .was_added = reply.was_added()};
   for (const net::HelloReply::Neighbour& neighbour : reply.neighbours()) {
     if (neighbour.is_no_member()) continue;
     claim.member_addresses.insert(claim.member_addresses.end(), neighbour.addresses().begin(),
@@ -263,7 +257,7 @@ void ClientNetwork::on_net_message(Connection& connection, const net::NetMessage
 
 void ClientNetwork::on_accepted(Link& link, const net::HelloReply& reply) {
   link.refused =
-      !identity_->must_choose() && !identity_->admit(claim_in(reply)) && reply.identity() != 0;
+      !identity_->must_choose() && !identity_->admit({reply.identity()}) && reply.identity() != 0;
   any_node_accepted_ = any_node_accepted_ || !link.refused;
   link.reply = reply;
   link.connection->set_version(common_version(kWireVersion, reply.wire_version()));
@@ -275,7 +269,7 @@ void ClientNetwork::on_accepted(Link& link, const net::HelloReply& reply) {
   }
   // The node has learned more about the identity since it was admitted.
   identity_->learn(reply.identity());
-  if (identity_->admit(claim_in(reply))) return;
+  if (identity_->admit({reply.identity()})) return;
   link.connection->close();
   on_broken(*link.connection, identity_->objection(reply.identity()));
 }

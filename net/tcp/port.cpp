@@ -392,8 +392,7 @@ std::string Port::certificate_error(const Stream& stream, const net::Hello& hell
 // Decides whether to accept the handshake `hello`.
 Port::Verdict Port::check_handshake(const net::Hello& hello) {
   const uint64_t self = config_.node.value();
-  const uint32_t newest =
-      hello.newest_wire_version() == 0 ? hello.wire_version() : hello.newest_wire_version();
+  const uint32_t newest = std::max(hello.wire_version(), hello.newest_wire_version());
   if (hello.wire_version() > config_.wire_version || newest < kWireVersionMin) {
     return {
         net::REFUSAL_VERSION,

@@ -112,14 +112,10 @@ void Transport::broadcast_log_progress(uint64_t batch, net::LogProgress progress
   links_.broadcast(message);
 }
 
-void Transport::announce_identity(bool all_know_identities) {
+void Transport::announce_identity() {
   const uint64_t identity = node_file_.group_identity();
-  if (identity == announced_identity_ && all_know_identities == all_know_identities_) return;
-  if (identity != announced_identity_) {
-    owner_.on_transport_event(fmt::format("identity settled value={}", identity_text(identity)));
-  }
-  announced_identity_ = identity;
-  all_know_identities_ = all_know_identities;
+  if (std::exchange(announced_identity_, identity) == identity) return;
+  owner_.on_transport_event(fmt::format("identity settled value={}", identity_text(identity)));
   if (identity != 0) port_.greet_clients_again(config_.identity.group_id);
 }
 
@@ -169,20 +165,18 @@ net::HelloReply Transport::make_hello_reply(const Sender& sender) const {
     roster_.fill_in(reply);
   } else {
     reply.set_identity(node_file_.group_identity());
-    reply.set_all_know_identities(all_know_identities_);
     fill_in_neighbours(reply);
   }
   return reply;
 }
 
 // Lists the nodes that a client of this group may have in its own list: the members, the nodes in
-// --peers, former members, and applicants.
+// --peers, and former members.
 void Transport::fill_in_neighbours(net::HelloReply& reply) const {
   std::map<NodeId, net::HelloReply::Neighbour> neighbours;
   for (const PeerAddress& node : config_.members) neighbours[node.id].add_addresses(node.address);
   links_.add_neighbours(neighbours);
   for (const NodeId id : node_file_.known_peers()) neighbours.try_emplace(id);
-  for (const NodeId id : applicants_) neighbours.try_emplace(id);
   neighbours.erase(config_.identity.node_id);
   for (auto& [id, neighbour] : neighbours) {
     if (reply.neighbours_size() == static_cast<int>(2 * kMembersMax)) break;
@@ -205,9 +199,6 @@ Transport::Verdict Transport::check_handshake(const net::Hello& hello) {
   if (may_guide && admission_.is_ahead(hello)) roster_.add_guide(hello);
   const net::Refusal refusal = admission_.check(hello);
   if (refusal == net::REFUSAL_NONE) return {};
-  const bool applies = refusal == net::REFUSAL_UNKNOWN_NODE && hello.identity() == 0 &&
-                       hello.newest_wire_version() >= kFirstVersionWithIdentities;
-  if (applies && applicants_.size() < kMembersMax) applicants_.insert(id);
   return {refusal, refusal_text(hello, refusal, node_file_, config_.kind),
           refusal == net::REFUSAL_LEFT_BEHIND ? config_.identity.directory_id : 0};
 }

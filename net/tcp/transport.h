@@ -78,9 +78,8 @@ class Transport final : public Network, private PortUser {
   // an old backup, they can then warn it that writes are missing.
   // The other fields of `progress` are sent as they are.
   void broadcast_log_progress(uint64_t batch, net::LogProgress progress = {});
-  // Tells the clients if the group's identity, or `all_know_identities` (see HelloReply in
-  // net/tcp/net.proto), has changed since the last call.
-  void announce_identity(bool all_know_identities);
+  // Tells the clients if the group's identity has changed since the last call.
+  void announce_identity();
   void send_due_receipts(Time now) { links_.send_due_receipts(now); }
   Receipts& receipts() { return receipts_; }
   // Says whether this node needs the help of members that it does not know.
@@ -132,11 +131,9 @@ class Transport final : public Network, private PortUser {
   // node relied on such a peer and crashed, it would not notice when the peer's disk is wiped. A
   // node that awaits other founders defers all messages, and so neither votes nor wins an election.
   std::vector<Envelope> deferred_;
-  std::set<NodeId> applicants_;  // callers without a cluster; only clients of 0.3.0 ask for them
   bool needs_leader_ = true;
   bool needs_repair_ = false;
   uint64_t announced_identity_;
-  bool all_know_identities_ = false;
   bool has_peer_change_ = false;
   std::map<NodeId, Time> broken_at_;  // when each peer has last lost a connection since it started
 };

@@ -3,9 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <string_view>
 #include <utility>
+
+#include "core/integers.h"
 
 namespace tally {
 namespace {
@@ -53,10 +54,8 @@ TlsIdentity TlsCredentials::identity_of(const Uris& uris) const {
       if (owner == fmt::format("client/{}", to_string(permission))) return {kNoNode, permission};
     }
     uint64_t id = 0;
-    const char* end = owner.data() + owner.size();
-    if (!owner.starts_with(kNode)) continue;
-    const auto [stop, code] = std::from_chars(owner.data() + kNode.size(), end, id);
-    if (code != std::errc() || stop != end || id == 0) continue;
+    if (!owner.starts_with(kNode) || !read_integer(owner.substr(kNode.size()), id) || id == 0)
+      continue;
     // The certificate of a node also grants all permissions of an administrator. This adds no risk:
     // whoever has such a certificate could act as a node of the cluster, and change any data that
     // way.

@@ -2,11 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <limits>
 #include <string>
 #include <vector>
 
+#include "core/integers.h"
 #include "sim/checker/jepsen.h"
 #include "sim/process/allowance.h"
 
@@ -21,11 +21,10 @@ CLI::Validator whole_number(Integer low, Integer high) {
   return CLI::Validator(
       [low, high](std::string& text) -> std::string {
         Integer number = 0;
-        const char* end = text.data() + text.size();
-        const auto [stop, code] = std::from_chars(text.data(), end, number);
+
         const size_t first_digit = text.rfind('-', 0) == 0 ? 1 : 0;
         const bool plain = text.size() == first_digit + 1 || text[first_digit] != '0';
-        if (code == std::errc() && stop == end && plain && low <= number && number <= high) {
+        if (read_integer(text, number) && plain && low <= number && number <= high) {
           return {};
         }
         return fmt::format("'{}': give a decimal number from {} to {}", text, low, high);

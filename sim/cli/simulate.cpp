@@ -386,7 +386,7 @@ class CommandLine {
     CLI::App& command =
         add("report", "Show a run or a sweep as a web page, or export a run for other programs",
             [this] {
-              if (!argument_.empty()) return sweep_report_command(choice_, argument_, out_);
+              if (!argument_.empty()) return sweep_report_command(argument_, out_);
               return report_command(choice_, run_, format_, out_);
             });
     add_run_choice(command, run_);

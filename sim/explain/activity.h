@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/explain/json.h"
+#include "core/json.h"
 #include "sim/plan/scenario.pb.h"
 
 namespace tally::sim {

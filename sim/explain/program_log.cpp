@@ -93,12 +93,6 @@ std::string shape_of(std::string_view line, bool keeps_quoted) {
 
 }  // namespace
 
-std::string in_small_letters(std::string_view text) {
-  std::string small(text);
-  for (char& c : small) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  return small;
-}
-
 // A colour code is ESC, "[", numbers, and "m". gcc adds one that ends in "K", and tput "ESC ( B".
 std::string without_colours(std::string_view line) {
   std::string plain;
@@ -126,7 +120,7 @@ bool is_error_line(std::string_view line) {
         word.find_first_not_of(kDigitCharacters, 1) == word.npos) {
       word = word.substr(0, 1);
     }
-    const std::string lower = in_small_letters(word);
+    const std::string lower = lower_case(word);
     // Some loggers write only the first letter of the level.
     if (is_among(lower, kCalmWords) || is_among(word, " D I N W ")) return false;
     if (is_among(lower, kErrorWords) || is_among(word, " E F ")) return true;
@@ -138,13 +132,13 @@ bool is_error_line(std::string_view line) {
 
 bool is_warning_line(std::string_view line) {
   return std::ranges::any_of(words_of_line(line), [](std::string_view word) {
-    return word == "W" || is_among(in_small_letters(word), " warn warning wrn ");
+    return word == "W" || is_among(lower_case(word), " warn warning wrn ");
   });
 }
 
 bool is_fatal_line(std::string_view line) {
   const auto is_fatal = [&](std::string_view word) {
-    const std::string lower = in_small_letters(word);
+    const std::string lower = lower_case(word);
     const bool is_of_glog = word.data() == line.data() && word.size() >= 5 && word[0] == 'F' &&
                             word.find_first_not_of(kDigitCharacters, 1) == word.npos;
     return is_of_glog || is_among(lower, " fatal ftl panic panicked emerg emer assert assertion ");
@@ -157,7 +151,7 @@ bool is_fatal_line(std::string_view line) {
 bool says_only_that_it_fails(std::string_view line) {
   const std::vector<std::string_view> words = words_of_line(line);
   return !words.empty() && std::ranges::all_of(words, [](std::string_view word) {
-    return is_among(in_small_letters(word),
+    return is_among(lower_case(word),
                     " error errors err fatal panic panicked critical exception assertion abort "
                     "aborted aborting exiting fail failed failure failures ");
   });

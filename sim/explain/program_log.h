@@ -14,7 +14,6 @@
 
 namespace tally::sim {
 
-std::string in_small_letters(std::string_view text);
 std::string without_colours(std::string_view line);
 // True if the line contains `text`, as it was printed or without its colour codes.
 bool line_has(std::string_view line, std::string_view text);

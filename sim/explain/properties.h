@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "sim/explain/json.h"
+#include "core/json.h"
 #include "sim/plan/scenario.pb.h"
 
 namespace tally::sim {

@@ -4,10 +4,11 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <set>
 #include <string_view>
 #include <utility>
+
+#include "core/integers.h"
 
 namespace tally::sim {
 namespace {
@@ -19,8 +20,7 @@ template <class Number>
 void add_numbers(std::string_view text, std::string_view prefix, std::set<Number>& numbers) {
   for (size_t at = text.find(prefix); at != text.npos; at = text.find(prefix, at + 1)) {
     if (at > 0 && std::isalnum(static_cast<unsigned char>(text[at - 1])) != 0) continue;
-    uint64_t number = 0;
-    std::from_chars(text.data() + at + prefix.size(), text.data() + text.size(), number);
+    const uint64_t number = leading_integer<uint64_t>(text.substr(at + prefix.size())).value_or(0);
     if (number > 0 && numbers.size() < 4) numbers.emplace(number);
   }
 }

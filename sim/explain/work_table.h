@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/explain/json.h"
+#include "core/json.h"
 #include "sim/world/steps/work.h"
 
 namespace tally::sim {

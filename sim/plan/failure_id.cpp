@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "core/text.h"
 #include "sim/plan/oracle_list.h"
 
 namespace tally::sim {
@@ -47,11 +48,9 @@ constexpr auto kWordings = std::to_array<Wording>({
 // Turns "Two leaders, in one term" into "two-leaders-in-one-term".
 std::string slug_of(std::string_view text) {
   std::string slug;
-  for (const char c : text) {
+  for (const char c : lower_case(text)) {
     if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
       slug += c;
-    } else if (c >= 'A' && c <= 'Z') {
-      slug += static_cast<char>(c - 'A' + 'a');
     } else if (!slug.ends_with('-')) {
       slug += '-';
     }

@@ -80,8 +80,6 @@ const OracleDescription kOracles[] = {
      "healed cluster serves all its clients",
      {"a node stops without a cause", "a request fails in a healthy cluster",
       "a client waits far longer than the others", "a healthy majority does not serve",
-      // Capsules and scenarios of earlier releases may name these two.
-      "an undisturbed cluster does not serve its clients", "a port serves none of its clients",
       "a healed member does not serve its clients"}},
     {Oracle::kAnswers,
      "answers",
@@ -182,9 +180,7 @@ const OracleDescription kOracles[] = {
     {Oracle::kReadiness,
      "readiness",
      "a server says that it is ready if it can answer, and only then",
-     {"a server says that it is ready, but cannot answer",
-      // Capsules and scenarios of earlier releases may name this one.
-      "servers that work never say that they are ready"}},
+     {"a server says that it is ready, but cannot answer"}},
     {Oracle::kResources,
      "resources",
      "a server closes its sockets, and keeps its buffers within their limits",

@@ -4,9 +4,9 @@
 #include <google/protobuf/text_format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/levels.h"
@@ -476,10 +476,7 @@ std::string set_param(Params& params, std::string_view assignment) {
     message = message->GetReflection()->MutableMessage(message, field);
     begin = dot + 1;
   }
-  std::string name = path.substr(begin);
-  for (const FieldAlias& each : kFieldAliases) {
-    if (name == each.alias) name = each.name;
-  }
+  const std::string name = path.substr(begin);
   const auto* field = message->GetDescriptor()->FindFieldByName(name);
   if (field == nullptr || field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {
     return fmt::format("no parameter is called '{}'; `run --parameters` prints all of them", path);
@@ -495,8 +492,7 @@ std::string set_param(Params& params, std::string_view assignment) {
   int64_t number = 0;
   const CleanText plain = plain_number(name, value);
   if (!plain.ok()) return fmt::format("{} must be an integer, but {}", path, plain.error);
-  const char* digits = plain.text.data();
-  if (std::from_chars(digits, digits + plain.text.size(), number).ec != std::errc()) {
+  if (!read_integer(plain.text, number)) {
     return fmt::format("{} must be an integer of 64 bits, not {}", path, excerpt(value));
   }
   message->GetReflection()->SetInt64(message, field, number);

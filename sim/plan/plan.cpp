@@ -132,7 +132,6 @@ bool lets_leader_choose(const Fault& transfer) {
 }
 
 std::optional<NoteKind> parse_note_kind(std::string_view name) {
-  if (name == kCommandsShareEntryAlias) return NoteKind::commands_share_entry;
   const auto* found = std::find(std::begin(kNoteNames), std::end(kNoteNames), name);
   if (found == std::end(kNoteNames)) return std::nullopt;
   return static_cast<NoteKind>(found - std::begin(kNoteNames));

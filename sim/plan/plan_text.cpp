@@ -46,13 +46,6 @@ std::string target_text(const Target& target, const NodeNames& names) {
   return "?";
 }
 
-std::string lower_case(std::string name) {
-  for (char& c : name) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return name;
-}
-
 std::string enum_name_text(std::string name) {
   std::replace(name.begin(), name.end(), '_', ' ');
   return lower_case(name);

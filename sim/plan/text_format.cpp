@@ -4,11 +4,12 @@
 #include <fmt/ranges.h>
 #include <google/protobuf/descriptor.h>
 
-#include <charconv>
 #include <vector>
 
+#include "core/integers.h"
 #include "core/proto_errors.h"
 #include "core/text.h"
+#include "sim/plan/migration.h"
 
 namespace tally::sim {
 namespace {
@@ -133,7 +134,7 @@ std::string FieldLocations::of(std::string_view path, int index) const {
     std::string name(path.substr(0, dot));
     int position = dot == std::string_view::npos ? index : 0;
     if (const size_t bracket = name.find('['); bracket != std::string::npos) {
-      std::from_chars(name.data() + bracket + 1, name.data() + name.size(), position);
+      position = leading_integer<int>(name.substr(bracket + 1)).value_or(position);
       name.resize(bracket);
     }
     const auto* field = descriptor->FindFieldByName(name);
@@ -173,10 +174,11 @@ std::string parse_text(std::string_view text, std::string_view name, UnknownFiel
     parser.WriteLocationsTo(locations->root_.get());
   }
   message.Clear();
-  const CleanText clean = clean_proto_text(text, *message.GetDescriptor(), kFieldAliases);
+  const CleanText clean = clean_proto_text(text, *message.GetDescriptor(), kRenamedFields);
   if (!clean.ok()) return fmt::format("{}:{}", name, clean.error);
   const bool parsed = parser.ParseFromString(clean.text, &message);
   if (!error.text().empty()) return error.text();
+  migrate_values(message);
   return parsed ? std::string() : fmt::format("{}: the text could not be parsed", name);
 }
 

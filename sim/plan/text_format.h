@@ -15,10 +15,6 @@
 
 namespace tally::sim {
 
-// Fields that an earlier release called differently. The old names work wherever a field is named.
-inline constexpr std::array<FieldAlias, 2> kFieldAliases = {
-    {{"core", "healed"}, {"spare_delay_us", "deferral_us"}}};
-
 // Says what the parser does if the text contains a field that the message type does not have:
 // report an error, or skip the field.
 enum class UnknownFields : bool { kRefused = false, kAccepted = true };

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/plan/failure_id.h"
@@ -19,9 +19,7 @@ namespace {
 constexpr uint64_t kCheckpointCountMax = 128;
 
 bool parse_digest(const std::string& text, uint64_t& digest) {
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, digest, 16);
-  return text.size() == 16 && code == std::errc() && stop == end;
+  return text.size() == 16 && read_integer(text, digest, 16);
 }
 
 constexpr size_t kMarkDigits = 4;
@@ -30,9 +28,7 @@ constexpr size_t kMarksPerLine = Digest::kCheckpointInterval;
 bool parse_marks(std::string_view text, std::vector<uint16_t>& marks) {
   if (text.size() % kMarkDigits != 0 || text.size() > kMarksPerLine * kMarkDigits) return false;
   for (; !text.empty(); text.remove_prefix(kMarkDigits)) {
-    const char* end = text.data() + kMarkDigits;
-    const auto [stop, code] = std::from_chars(text.data(), end, marks.emplace_back(), 16);
-    if (code != std::errc() || stop != end) return false;
+    if (!read_integer(text.substr(0, kMarkDigits), marks.emplace_back(), 16)) return false;
   }
   return true;
 }

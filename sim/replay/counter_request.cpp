@@ -1,11 +1,11 @@
 #include "sim/replay/counter_request.h"
 
-#include <charconv>
 #include <cstdint>
 #include <sstream>
 #include <string>
 #include <vector>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 
 namespace tally::sim {
@@ -18,11 +18,9 @@ void spell_out_counter_request(ClientOperation& operation) {
   if (words.size() == 2 && words[0] == "get") {
     operation.set_get(true);
   } else if (words.size() == 3 && words[0] == "add" && !operation.get()) {
-    const std::string digits = plain_number("", words[2]).text;
-    int64_t delta = 0;
-    if (std::from_chars(digits.data(), digits.data() + digits.size(), delta).ec != std::errc())
-      return;
-    operation.set_add(delta);
+    const auto delta = whole_integer<int64_t>(plain_number("", words[2]).text);
+    if (!delta) return;
+    operation.set_add(*delta);
   } else {
     return;
   }

@@ -1,11 +1,10 @@
 #include "sim/replay/lost_expectation.h"
 
-#include <charconv>
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <system_error>
 
+#include "core/integers.h"
 #include "core/raft/members.h"
 
 namespace tally::sim {
@@ -26,10 +25,7 @@ std::optional<std::string> between(std::string_view text, std::string_view befor
 std::optional<int64_t> number_after(std::string_view text, std::string_view before) {
   const size_t begin = text.rfind(before);
   if (begin == std::string_view::npos) return {};
-  text.remove_prefix(begin + before.size());
-  int64_t number = 0;
-  if (std::from_chars(text.data(), text.data() + text.size(), number).ec != std::errc()) return {};
-  return number;
+  return leading_integer<int64_t>(text.substr(begin + before.size()));
 }
 
 }  // namespace

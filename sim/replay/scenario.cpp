@@ -524,6 +524,13 @@ void apply_expectations(const Scenario& scenario, RunResult& result) {
       result.set_verdict(RunResult::Verdict::kOk,
                          fmt::format("violation, as expected: {}: {}", fingerprint(result),
                                      result.violation->message.text()));
+    } else if (result.violates(oracle_named(expected_violation).value())) {
+      Expect line;
+      line.set_violation(expected_violation);
+      line.set_clause(result.violation->clause);
+      result.violation->message += FailureText::sentence(fmt::format(
+          "The scenario expects another clause. If it means this failure, write: expect {{ {} }}",
+          print_line(line)));
     } else if (!result.violation) {
       result.set_violation({Oracle::kExpectation, "an expected violation did not happen",
                             fmt::format("oracle {} reported no violation{}{}", expected_violation,

@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
+#include "core/json.h"
 #include "core/text.h"
 #include "sim/explain/explain.h"
-#include "sim/explain/json.h"
 #include "sim/report/export.h"
 
 namespace tally::sim {

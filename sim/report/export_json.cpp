@@ -9,9 +9,10 @@
 #include <utility>
 #include <vector>
 
+#include "core/json.h"
+#include "core/text.h"
 #include "sim/checker/html/html_text.h"
 #include "sim/explain/explain.h"
-#include "sim/explain/json.h"
 #include "sim/replay/capsule.h"
 #include "sim/report/export.h"
 #include "sim/world/client_schedule.h"
@@ -52,7 +53,7 @@ std::string name_of(MessageType type) {
   if (type == FORWARDED_REQUEST) return "request";
   if (type == FORWARDED_ANSWER) return "answer";
   std::string name = MessageType_Name(type);
-  for (char& c : name) c = c == '_' ? ' ' : static_cast<char>(c - 'A' + 'a');
+  for (char& c : name) c = c == '_' ? ' ' : lower_letter(c);
   return name;
 }
 

@@ -55,11 +55,11 @@
 #include <sstream>
 #include <vector>
 
+#include "core/json.h"
 #include "core/text.h"
 #include "sim/checker/html/html_text.h"
 #include "sim/explain/event_list.h"
 #include "sim/explain/explain.h"
-#include "sim/explain/json.h"
 #include "sim/explain/marks.h"
 #include "sim/explain/outages.h"
 #include "sim/explain/program_log.h"

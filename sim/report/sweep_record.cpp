@@ -4,8 +4,8 @@
 #include <simdjson.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 #include "sim/explain/activity.h"
 #include "sim/explain/work_table.h"
@@ -212,10 +212,9 @@ std::string add_summary(const dom::element& line, std::string_view file, SweepRe
 }  // namespace
 
 bool SweepRecord::Part::read_shard(const std::string& text) {
-  const char* end = text.data() + text.size();
-  const char* slash = std::from_chars(text.data(), end, shard).ptr;
-  return *slash == '/' && std::from_chars(slash + 1, end, shard_count).ptr == end && shard >= 1 &&
-         shard <= shard_count;
+  const size_t slash = text.find('/');
+  return slash != text.npos && read_integer(text.substr(0, slash), shard) &&
+         read_integer(text.substr(slash + 1), shard_count) && shard >= 1 && shard <= shard_count;
 }
 
 void SweepRecord::add_outage(uint64_t length_ns, uint64_t seed) {

@@ -47,15 +47,9 @@ bool judges_history(Oracle oracle) {
 }
 
 std::string oracle_table(const SweepRecord& record) {
-  std::map<std::string, CheckerState> states = record.checkers;
-  // The results of earlier releases name no checkers.
-  for (const FailedRun& run : record.failures) {
-    const std::string name = run.kind.substr(0, run.kind.find(": "));
-    if (oracle_named(name)) states[name] = CheckerState::kFailed;
-  }
   const bool has_empty_histories = !neglected_checks(record.work).empty();
   StateRows rows;
-  for (auto [name, state] : states) {
+  for (auto [name, state] : record.checkers) {
     const std::optional<Oracle> oracle = oracle_named(name);
     if (state == CheckerState::kPassed && oracle && judges_history(*oracle) && has_empty_histories)
       state = CheckerState::kInconclusive;

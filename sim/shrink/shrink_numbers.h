@@ -4,11 +4,11 @@
 #pragma once
 
 #include <cctype>
-#include <charconv>
 #include <cstdint>
 #include <string>
 #include <vector>
 
+#include "core/integers.h"
 #include "sim/plan/scenario.pb.h"
 
 namespace tally::sim {
@@ -26,10 +26,10 @@ inline std::vector<NumberInText> numbers_in(const std::string& text) {
   for (size_t offset = 0; offset < text.size(); ++offset) {
     const auto previous = static_cast<unsigned char>(offset == 0 ? ' ' : text[offset - 1]);
     if (text[offset] < '1' || text[offset] > '9' || std::isalnum(previous) != 0) continue;
-    int32_t value = 0;  // a larger number cannot be a log index of a simulated run
-    const char* begin = text.data() + offset;
-    const auto [end, error] = std::from_chars(begin, text.data() + text.size(), value);
-    if (error == std::errc()) numbers.push_back({offset, static_cast<size_t>(end - begin), value});
+    std::string_view rest = std::string_view(text).substr(offset);
+    // A larger number cannot be a log index of a simulated run.
+    if (const auto value = take_integer<int32_t>(rest))
+      numbers.push_back({offset, text.size() - offset - rest.size(), *value});
   }
   return numbers;
 }

@@ -52,7 +52,7 @@ struct Violation {
   // The index of the log entry that the violation is about, or 0 if it is not about a single entry.
   LogIndex entry = {};
   // The rest is only for cluster files (sim/programs/findings/findings.h).
-  // Further clauses by which a scenario or a capsule may expect it, as those of earlier releases.
+  // Further clauses that fit it just as well, and by which a scenario or a capsule may expect it.
   std::vector<std::string> aliases = {};
   // The clause without the parts that only tell it from similar failures, or "" if it has none.
   // JUnit's cases are named after this, because CI systems follow a case through releases.

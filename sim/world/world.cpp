@@ -160,7 +160,7 @@ void World::step(const Event& event) {
 
 // A run whose last events still serve its clients at a usual cost is merely long.
 void World::end_at_event_limit() {
-  constexpr uint64_t kAnswerCountMin = 1000;
+  constexpr uint64_t kAnswerCountMin = 100;
   constexpr uint64_t kEventsPerAnswerMax = 200;
   const uint64_t answer_count = clients_.counts().ok - answers_before_last_tenth_;
   if (!is_over() &&

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <initializer_list>
 #include <optional>
 #include <span>
@@ -13,6 +12,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "core/integers.h"
 #include "core/little_endian.h"
 #include "core/text.h"
 #include "core/wire/record.h"
@@ -120,7 +120,8 @@ std::optional<NewNodeFile> new_node_file(std::string_view old) {
   const size_t id_at = text.find(kDirectoryId);
   if (with_checksum(text) != old || id_at == std::string::npos) return {};
   NewNodeFile file;
-  std::from_chars(&text[id_at + kDirectoryId.size()], text.data() + text.size(), file.directory_id);
+  file.directory_id =
+      leading_integer<uint64_t>(text.substr(id_at + kDirectoryId.size())).value_or(0);
   if (const size_t at = text.find(kLogBegan); at != std::string::npos) {
     text.replace(at, kLogBegan.size(), "\nbatch: 1\n");
   }

@@ -443,7 +443,7 @@ class Terminal(unittest.TestCase):
             process = subprocess.Popen([TALLYSIM, "check", file.name, "--budget", "300000000"],
                                        stderr=far_end, stdout=subprocess.DEVNULL)
             os.close(far_end)
-            said, wanted = "", r"judging: 100 of 160 operations, \d+ per second, [\d,]+ states, " \
+            said, wanted = "", r"judging: 1\d\d of 160 operations, \d+ per second, [\d,]+ states, " \
                                r"[\d,]+ per second, \d+ s left"
             while not re.search(wanted, said):
                 said += os.read(terminal, 65536).decode()

@@ -641,10 +641,7 @@ def test_a_rolling_upgrade_loses_no_increments():
         expect(all(group is None or group <= now for _, group in said), f"{said}")
         return {group for _, group in said} == {now}
 
-    # This test upgrades the nodes one at a time from protocol version 11 to 12. Version 12 adds
-    # message fields, such as the node's priority. Nodes of both versions must still work together
-    # during the upgrade.
-    now = 11
+    now = 14  # the oldest version that nodes speak
     with Cluster(BIN, flags=(*FAST, "--priority", "3"),
                  environment={"TALLY_WIRE_VERSION": str(now)}) as cluster:
         cluster.wait_leader()
@@ -661,7 +658,7 @@ def test_a_rolling_upgrade_loses_no_increments():
         expect(str(sum(adders.done)) == cluster.ctl("get", "sum").stdout.strip(),
                f"{adders.done} were acknowledged")
         cluster.stop(3)
-        start(cluster, 3, 1)
+        start(cluster, 3, now - 1)
         wait_for(lambda: "speak any of the protocol versions" in cluster.log(3),
                  "the log says that the version is too old")
 

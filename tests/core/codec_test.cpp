@@ -162,24 +162,6 @@ std::string encoded(Message message, uint16_t version) {
   return frame;
 }
 
-TEST(Codec, AnOlderWireVersionOmitsNewerFields) {
-  AppendReply reply;
-  reply.priority = 7;
-  ClientRequest query{.operation = QueryRequest{.query = "q", .at_least = {Term(2), LogIndex(3)}}};
-  ClientRequest read_index{.operation = ReadIndexRequest{.term = Term(4)}};
-  ClientResponse response;
-  response.term = Term(5);
-  EXPECT_EQ(encoded(reply, 11), encoded(AppendReply{}, 11));
-  EXPECT_EQ(encoded(query, 11),
-            encoded(ClientRequest{.operation = QueryRequest{.query = "q"}}, 11));
-  EXPECT_EQ(encoded(read_index, 11), encoded(ClientRequest{.operation = ReadIndexRequest{}}, 11));
-  EXPECT_EQ(encoded(response, 11), encoded(ClientResponse{}, 11));
-  EXPECT_EQ(encoded(ClientRequest{.operation = OpenSessionRequest{{1, 2}, true}}, 11),
-            encoded(ClientRequest{.operation = OpenSessionRequest{{1, 2}}}, 11));
-  EXPECT_NE(encoded(reply, 12), encoded(AppendReply{}, 12));
-  EXPECT_NE(encoded(response, 12), encoded(ClientResponse{}, 12));
-}
-
 TEST(Codec, Version14HasNoTimesOfVotesAndNoRelease) {
   VoteRequest request;
   request.sent_at = Time();
@@ -207,7 +189,6 @@ TEST(Codec, AConnectionCanUseAnotherVersion) {
   EXPECT_EQ(decode_frame(frame, kGroup, out, consumed, error, newer), FrameStatus::kOk) << error;
   EXPECT_EQ(common_version(newer, kWireVersion), kWireVersion);
   EXPECT_EQ(common_version(kWireVersion, newer), kWireVersion);
-  EXPECT_EQ(common_version(newer, 0), kWireVersionMin) << "an old program names no version";
 }
 
 TEST(Codec, AnOversizedFrameIsRefusedWithoutWaitingForItsBody) {

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/json_syntax.h"
+#include "core/integers.h"
 
 namespace tally {
 namespace {
@@ -20,7 +20,7 @@ TEST(UserText, EveryEncodingAndLineEndGivesTheCleanText) {
   for (const std::string_view bytes :
        {"a\nü😀\n"sv, "\xEF\xBB\xBF\x61\nü😀\n"sv, "a\r\nü😀\r\n"sv, "a\rü😀\r"sv,
         "a\r\n\xEF\xBB\xBFü😀\n"sv, "\xFF\xFE\x61\0\r\0\n\0\xFC\0\x3D\xD8\0\xDE\n\0"sv,
-        "\xFE\xFF\0a\0\n\0\xFC\xD8\x3D\xDE\0\0\n"sv, "a\0\n\0\xFC\0\x3D\xD8\0\xDE\n\0"sv,
+        "\xFE\xFF\0a\0\n\0\xFC\xD8\x3D\xDE\0\0\n"sv,
         "\xFF\xFE\0\0a\0\0\0\n\0\0\0\xFC\0\0\0\0\xF6\x01\0\n\0\0\0"sv}) {
     const CleanText clean = clean_text(bytes);
     EXPECT_EQ(clean.error, "");
@@ -32,6 +32,7 @@ TEST(UserText, EveryEncodingAndLineEndGivesTheCleanText) {
 
 TEST(UserText, WhatIsNoTextIsNamed) {
   EXPECT_THAT(clean_text("abc\nd\0"sv).error, HasSubstr("line 2 contains a zero byte"));
+  EXPECT_THAT(clean_text("a\0b\0"sv).error, HasSubstr("Save text as UTF-8"));
   EXPECT_THAT(clean_text("\x1F\x8B\x08").error, HasSubstr("gzip"));
   EXPECT_THAT(clean_text("{\\rtf1").error, HasSubstr("RTF"));
   EXPECT_THAT(clean_text("\xFF\xFE\x61\0b"sv).error,
@@ -88,23 +89,15 @@ TEST(UserText, ReadsTimeSpansOnlyWithAUnit) {
   }
 }
 
-TEST(UserText, FindsWhereJsonGoesWrong) {
-  EXPECT_EQ(json_syntax_error(R"( {"a":[-0.5E+3,true,null,"\ud83d\ude00\n"], "b" : {}} )", 2), "");
-  for (const auto& [text, error] : {
-           std::pair{"{\n\"é\":1,\n}", "line 2, column 6: remove the comma before '}'"},
-           {"[1 2]", "column 4: expected ',' or ']', but found '2]'"},
-           {"{a:1}", "column 2: expected a name in double quotes"},
-           {"{\"a\"", "column 5: expected ':', but found the end"},
-           {"[\"a]", "column 2: this text has no closing quote"},
-           {R"("\ud83d")", "column 2: this escape"},
-           {"\"\xFF\"", "column 2: this byte is not valid UTF-8"},
-           {"1.", "column 3: expected a digit"},
-           {"01", "column 2: expected the end"},
-           {"True", "column 1: expected a value"},
-           {"[[[]]]", "column 3: nested more than 2 deep"},
-       }) {
-    EXPECT_THAT(json_syntax_error(text, 2), HasSubstr(error));
-  }
+TEST(Integers, AreReadWholeOrFromTheBeginning) {
+  EXPECT_EQ(whole_integer<int>("-12"), -12);
+  EXPECT_EQ(whole_integer<uint8_t>("fF", 16), 255);
+  for (const char* text : {"", "+1", " 1", "1 ", "-1", "256"})
+    EXPECT_EQ(whole_integer<uint8_t>(text), std::nullopt) << text;
+  std::string_view text = "12ms";
+  EXPECT_EQ(take_integer<int>(text), 12);
+  EXPECT_EQ(take_integer<int>(text), std::nullopt);
+  EXPECT_EQ(text, "ms");
 }
 
 }  // namespace

@@ -122,13 +122,6 @@ TEST(ClientRule, NodesThatWaitToJoinAClusterAnswerForIt) {
   EXPECT_EQ(choice_among({{kTheirs}, member_of(0, {"a:1"}), member_of(0, {"a:1"})}), 0u);
 }
 
-TEST(ClientRule, NodesOfAnOldReleaseOutvoteOnlyAClusterThatCannotHaveThem) {
-  IdentityClaim updated = member_of(kOurs, kListed);
-  EXPECT_EQ(choice_among({updated, {0, true}, {0, true}}), kOurs);
-  updated.all_know_identities = true;
-  EXPECT_EQ(choice_among({updated, {0, true}, {0, true}, {0, true}}), 0u);
-}
-
 TEST(ClientRule, ANodeWithoutAnIdentityNeedsAMajorityToo) {
   KeptIdentity kept;
   IdentityClaim fresh{.address = "a:1"};
@@ -154,19 +147,17 @@ TEST(ClientRule, AQuestionToOneNodeDoesNotShortenTheList) {
   EXPECT_FALSE(kept.admit({kTheirs}));
 }
 
-TEST(ClientRule, AChoiceAdmitsNodesWithoutAnIdentityOnlyDuringAnUpdate) {
+TEST(ClientRule, AChoiceAdmitsOnlyItsIdentity) {
   KeptIdentity kept;
   kept.choose({{.identity = kOurs, .address = "a:1"}}, {"a:1"}, false);
   EXPECT_FALSE(kept.admit({kTheirs}) || kept.admit({0}));
-  EXPECT_TRUE(kept.admit({0, true}));
-  EXPECT_TRUE(kept.admit({kOurs, false, true}));
-  EXPECT_FALSE(kept.admit({0, true}));
+  EXPECT_TRUE(kept.admit({kOurs}));
 }
 
 TEST(ClientRule, AToldClientAdmitsNobodyElse) {
   const IdentityOptions options{.told = parse_identity_word(identity_word({kOurs, 77}))};
   KeptIdentity kept(std::make_shared<IdentityOptions>(options));
-  EXPECT_FALSE(kept.must_choose() || kept.admit({kTheirs}) || kept.admit({0, true}));
+  EXPECT_FALSE(kept.must_choose() || kept.admit({kTheirs}) || kept.admit({0}));
   EXPECT_TRUE(kept.admit({kOurs}));
 }
 

@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
-"""Builds the examples of each recorded release against today's library, and runs them."""
+"""Builds the examples of the last release against today's library, and runs them."""
 
 import json
 import os
 import pathlib
 import subprocess
 import sys
-import tarfile
 import tempfile
 
-from release import expect, releases, run
+from release import expect, last_release, run, unpack
 from cluster import free_ports
 from compiler_cache import compiler_cache
 import testing
@@ -40,29 +39,8 @@ def check_simulator(*simulator):
     expect(json.loads(summary.splitlines()[-1])["ok"] == 3, f"{simulator}: {summary}")
 
 
-def versions_of(example):
-    """Returns the files of each version of an example. Several releases have the same version."""
-    versions = []
-    for release in (each for each in releases() if (each / "examples.tar.xz").exists()):
-        with tarfile.open(release / "examples.tar.xz") as packed:
-            files = {one.name: packed.extractfile(one).read() for one in packed
-                     if one.isfile() and one.name.startswith(f"{example}/")}
-        if files not in versions:
-            versions.append(files)
-    return versions
-
-
-def build(example, files, home):
-    """Builds over the previous version, so that only the sources that differ are compiled."""
-    source = home / "source"
-    (source / example).mkdir(parents=True, exist_ok=True)
-    for path in (source / example).iterdir():
-        if path.read_bytes() != files.get(f"{example}/{path.name}"):
-            path.unlink()
-    for name, content in files.items():
-        if not (source / name).exists():
-            (source / name).write_bytes(content)
-    run("cmake", "-S", source / example, "-B", home / example,
+def build(example, home):
+    run("cmake", "-S", home / "source" / example, "-B", home / example,
         f"-DCMAKE_PREFIX_PATH={home / 'prefix'}")
     run("cmake", "--build", home / example, "--parallel", 2)
 
@@ -74,18 +52,16 @@ def test_examples_build_and_run():
     with tempfile.TemporaryDirectory() as folder:
         home = pathlib.Path(folder)
         run("cmake", "--install", testing.BUILD, "--prefix", home / "prefix")
-        for files in versions_of("single"):
-            build("single", files, home)
-            check_simulator(home / "single/singlesim")
+        unpack(last_release() / "examples.tar.xz", home / "source")
+        build("single", home)
+        check_simulator(home / "single/singlesim")
         python = ("env", f"TALLY_LIBRARY={home / 'prefix/lib/libtally.so'}", sys.executable, "-B",
                   home / "source/locks/locks.py")
-        for number, files in enumerate(versions_of("locks")):
-            build("locks", files, home)
-            check_simulator(home / "locks/locksim")
-            check_simulator(*python, "simulate")
-            check_lock_server([home / "locks/lockd"], home / f"data{number}",
-                              home / "locks/lockctl")
-            check_lock_server([*python, "serve"], home / f"python-data{number}")
+        build("locks", home)
+        check_simulator(home / "locks/locksim")
+        check_simulator(*python, "simulate")
+        check_lock_server([home / "locks/lockd"], home / "data", home / "locks/lockctl")
+        check_lock_server([*python, "serve"], home / "python-data")
 
 
 if __name__ == "__main__":

@@ -33,6 +33,12 @@ def releases():
     return sorted(path.parent for path in HERE.glob("*/release.json"))
 
 
+def last_release():
+    """Only this one keeps the recordings of programs. The others keep what users have stored."""
+    (examples,) = HERE.glob("*/examples.tar.xz")
+    return examples.parent
+
+
 def facts_of(release):
     return json.loads((release / "release.json").read_text(encoding="utf-8"))
 

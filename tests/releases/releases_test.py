@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Keeps the two promises to users, for every release that record.py has recorded: what they have
-stored opens, whole, and what they have written against the release keeps working.
+"""Keeps the two promises to users, with what record.py has recorded: what they have stored with
+any release opens, whole, and what they have written against the last one keeps working.
 """
 
 import json
@@ -14,14 +14,15 @@ import tempfile
 from xml.etree import ElementTree
 
 from release import (NET_HEADER_BYTES, RUNS_PROGRAMS, RecordedCluster, add_compose_images,
-                     add_images, all_flags, expect, facts_of, make_root, net_frame, releases, run,
-                     simulator_json_keys, unpack, with_enough_seeds)
+                     add_images, all_flags, expect, facts_of, last_release, make_root, net_frame,
+                     releases, run, simulator_json_keys, unpack, with_enough_seeds)
 from cluster import Cluster, wait_for
 from native_client import fields
 import testing
 
 BINARIES = testing.BIN
 PATIENT = ("--timeout-ms", "60000")
+BEFORE_0_4 = ("a6ac1cb", "1d7198a1", "75526544")
 COMPLETE = "the sweep is complete"
 RARE_SERVERS = ("consul", "counter_server", "dqlite-demo", "etcd-3.4.16", "kvrocks", "minio",
                 "nomad", "redis-server-6.2.5", "redis-server-8.8.0", "weed")
@@ -71,9 +72,10 @@ def test_data_directories_and_configurations_open_whole():
                 shutil.copy(release / f"node{node}.conf", cluster.home)
                 cluster.start(node)
             check_data(cluster, facts)
-            expect_all_kept(release, facts["json_keys"], cluster.json_keys())
-            expect_all_kept(release, {"/metrics": facts["metrics"]},
-                            {"/metrics": cluster.metric_names()})
+            if release == last_release():
+                expect_all_kept(release, facts["json_keys"], cluster.json_keys())
+                expect_all_kept(release, {"/metrics": facts["metrics"]},
+                                {"/metrics": cluster.metric_names()})
             # What today's programs have made of the directories must open, too.
             for node in cluster.members:
                 cluster.kill(node)
@@ -84,10 +86,8 @@ def test_data_directories_and_configurations_open_whole():
 
 
 def test_backups_are_restored_whole():
-    for release in releases():
+    for release in releases_with("tally.backup"):
         facts = facts_of(release)
-        if "tallyctl backup" not in facts["flags"]:
-            continue
         with RecordedCluster(BINARIES, facts["members"]) as cluster:
             for node in cluster.members:
                 shutil.copy(release / f"node{node}.conf", cluster.home)
@@ -106,12 +106,12 @@ def test_an_old_tallyctl_is_accepted_or_told_why_not():
             with socket.create_connection(("127.0.0.1", cluster.ports[1]), 30) as connection:
                 connection.sendall(bytes.fromhex(facts_of(release)["greeting"]))
                 reply = fields(fields(net_frame(connection)[NET_HEADER_BYTES:])[hello_reply])
-            is_told = b"Use the tallyctl" in reply.get(error, b"")
-            expect(is_told if release.name == "a6ac1cb" else refusal not in reply,
+            is_told = re.search(b"Use the tallyctl|protocol versions", reply.get(error, b""))
+            expect(is_told if release.name in BEFORE_0_4 else refusal not in reply,
                    f"the tallyctl of {release.name} is answered with {reply}")
 
 
-def test_old_labels_of_metrics_count():
+def test_labels_of_metrics_count():
     with Cluster(BINARIES, nodes=1) as cluster:
         def count(note):
             return cluster.metric(f'tally_notes_total{{note="{note}"')
@@ -120,8 +120,6 @@ def test_old_labels_of_metrics_count():
         cluster.ctl(*PATIENT, "inc", "a", str(2**63 - 1))
         cluster.ctl(*PATIENT, "inc", "a", code=5)
         expect((count("rejected_bounds"), count("rejected_overflow")) == (1, 1), "overflow")
-        cluster.ctl(*PATIENT, "bench", "--operations", "500", "--pipeline", "16")
-        expect(count("increments_share_entry") == count("commands_share_entry") > 0, "sharing")
 
 
 def test_a_cluster_without_a_leader_has_the_reason_not_leader():
@@ -138,10 +136,9 @@ def test_a_cluster_without_a_leader_has_the_reason_not_leader():
 
 def test_commands_and_flags_are_kept():
     present = all_flags(BINARIES)
-    for release in releases():
-        recorded = facts_of(release)["flags"]
-        expect(recorded.keys() <= present.keys(), f"lost: {recorded.keys() - present.keys()}")
-        expect_all_kept(release, recorded, present)
+    recorded = facts_of(last_release())["flags"]
+    expect(recorded.keys() <= present.keys(), f"lost: {recorded.keys() - present.keys()}")
+    expect_all_kept(last_release(), recorded, present)
 
 
 def without_log_words(keys):
@@ -154,9 +151,9 @@ def without_log_words(keys):
 
 @testing.needs("redis-server")
 def test_json_keys_of_the_simulator_are_kept():
-    for release in releases():
-        expect_all_kept(release, without_log_words(facts_of(release)["json_keys"]),
-                        without_log_words(simulator_json_keys(BINARIES, release)))
+    release = last_release()
+    expect_all_kept(release, without_log_words(facts_of(release)["json_keys"]),
+                    without_log_words(simulator_json_keys(BINARIES, release)))
 
 
 def test_scenarios_run():
@@ -179,12 +176,11 @@ def test_scenarios_run():
 
 
 def test_scenarios_are_found_by_name():
-    for release in releases():
-        with tarfile.open(release / "scenarios.tar.xz") as packed:
-            names = {pathlib.Path(name).stem for name in packed.getnames()}
-        listed = run(BINARIES / "tallysim", "list", "--json").stdout.splitlines()
-        for name in names - {json.loads(line)["name"] for line in listed}:
-            run(BINARIES / "tallysim", "run", "--scenario", name)
+    with tarfile.open(last_release() / "scenarios.tar.xz") as packed:
+        names = {pathlib.Path(name).stem for name in packed.getnames()}
+    listed = run(BINARIES / "tallysim", "list", "--json").stdout.splitlines()
+    for name in names - {json.loads(line)["name"] for line in listed}:
+        run(BINARIES / "tallysim", "run", "--scenario", name)
 
 
 def test_notes_and_clauses_can_be_expected():
@@ -373,7 +369,7 @@ def test_the_saved_output_of_compose_keeps_the_failure_of_its_template():
 
 
 def test_cluster_files_of_the_examples_open():
-    for release in releases_with_cluster_files():
+    for release in releases_with_cluster_files("servers.tar.xz"):
         with tempfile.TemporaryDirectory() as folder:
             unpack(release / "servers.tar.xz", pathlib.Path(folder, "examples/servers"))
             files = [path for path in pathlib.Path(folder).glob("examples/servers/*/*.txtpb")

@@ -22,8 +22,6 @@ OLD = pathlib.Path(os.environ["TALLY_OLD_BIN_DIR"]).resolve()
 FLAGS = ("--groups", "counter=counters,metadata=records", "--segment-bytes", "1048576",
          "--kept-log-bytes", "0", "--snapshot-log-bytes", "20000")
 RAISED = "feature level 4: raises the group's level"
-# From 0.4.0 on, a release knows feature level 3.
-OLD_HAS_LEVEL_3 = re.search(r"Tally (?!0\.[123]\.)\d", run(OLD / "tallyd", "--version").stdout)
 
 
 class MixedCluster(Cluster):
@@ -180,7 +178,7 @@ def test_redis_writes_go_on_and_keep_their_zeros_after_the_last_update():
                 expect(client.ask("TALLY.INCRBY once 1 ONCE a") == b":1\r\n", "a repetition")
             return [each == b":1\r\n" for each in (inside[2], *after[4:])]
 
-        old = [bool(OLD_HAS_LEVEL_3), False, False]
+        old = [True, False, False]
         cluster.wait_leader()
         wait_for(lambda: zeros() == old, "the level of the old release")
         cluster.switch(1, NEW)

@@ -241,7 +241,7 @@ check_update() {
   if [[ -n ${TALLY_OLD_BIN_DIR:-} ]]; then
     programs=("$TALLY_OLD_BIN_DIR")
   else
-    for commit in 1d7198a1 75526544 79de9c4f b0e2216e a741d6eb 2630a5d6 e7e08a07; do
+    for commit in 79de9c4f b0e2216e a741d6eb 2630a5d6 e7e08a07; do
       build_commit "$commit" "release-$commit" tallyd tallyctl
       programs+=("build/release-$commit/tree/build/release/bin")
     done

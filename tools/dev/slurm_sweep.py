@@ -246,9 +246,6 @@ class Sweep:
 
     def merge(self) -> int:
         command = [str(self.program_copy), "merge", "--json"]
-        if b"\n  merge " not in subprocess.run([command[0], "--help"], capture_output=True,
-                                               check=False).stdout:
-            command = [str(TOP / "dev"), "merge"]  # for a simulator from an earlier release
         if self.options.junit is not None:
             command += ["--junit", str(self.options.junit.resolve())]
         # Short names let the command line hold many shards.

@@ -25,6 +25,7 @@ docs/start/your-server.md shows how to test a server, and docs/guides/ci.md how 
 Where the pages say build/release/bin/tallysim, use bin/tallysim. ./dev and links to source files
 need a clone.
 """
+GCONV_MODULES = b"module UTF-16// INTERNAL UTF-16 1\nmodule UTF-32// INTERNAL UTF-32 1\n"
 
 
 def libraries_of(program: pathlib.Path) -> dict[str, pathlib.Path]:
@@ -66,6 +67,11 @@ def add_program(root: pathlib.Path, built: pathlib.Path) -> None:
     for name, path in libraries.items():
         put(root / "lib" / name, path.read_bytes())
     add_licences(list(libraries.values()), root / "lib/licences")
+    # iconv loads these for files with a byte order mark.
+    modules = libraries["libc.so.6"].resolve().parent / "gconv"
+    for name in "UTF-16", "UTF-32":
+        put(root / f"lib/gconv/{name}.so", (modules / f"{name}.so").read_bytes())
+    put(root / "lib/gconv/gconv-modules", GCONV_MODULES)
 
     program = root / "lib/tallysim"
     run("strip", "-o", program, built)

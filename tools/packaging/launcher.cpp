@@ -37,6 +37,8 @@ int main(int argc, char** argv) {
   const std::string loader = top + "/lib/loader/tallysim";
   std::string program = top + "/lib/tallysim";
 
+  setenv("GCONV_PATH", (top + "/lib/gconv").c_str(), 1);  // iconv's modules must fit our glibc
+
   char keep_name[] = "--argv0";
   std::vector<char*> words{argv[0], keep_name, argv[0], program.data()};
   words.insert(words.end(), argv + 1, argv + argc + 1);

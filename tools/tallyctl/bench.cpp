@@ -16,6 +16,7 @@
 #include "core/counter/history.h"
 #include "core/counter/operations.h"
 #include "core/draw.h"
+#include "core/json.h"
 #include "net/posix/posix_platform.h"
 #include "tools/tallyctl/new_file.h"
 
@@ -421,19 +422,29 @@ int Bench::report(Time now) {
   const double begun_rate = static_cast<double>(begun_) / elapsed;
   const auto count = [&](Outcome outcome) { return outcomes_[static_cast<size_t>(outcome)]; };
   if (flags_.json) {
-    fmt::print(
-        "{{\"clients\":{},\"pipeline\":{},\"rate\":{},\"seconds\":{:.3f},\"ok\":{},\"unknown\":{},"
-        "\"rejected\":{},\"not_applied\":{},\"not_begun\":{},\"wanted_per_second\":{},"
-        "\"begun_per_second\":{:.0f},\"ok_per_second\":{:.0f},"
-        "\"percentiles_are_lower_bound\":{},\"p50_us\":{:.1f},"
-        "\"p90_us\":{:.1f},\"p99_us\":{:.1f},\"p999_us\":{:.1f},\"max_us\":{:.1f},"
-        "\"sent_p50_us\":{:.1f},\"sent_p99_us\":{:.1f}}}\n",
-        options_.clients, options_.pipeline, options_.rate, elapsed, count(Outcome::kOk),
-        count(Outcome::kUnknown), count(Outcome::kRejected), count(Outcome::kNotApplied),
-        not_begun_, options_.rate == 0 ? "null" : std::to_string(options_.rate), begun_rate, rate,
-        not_begun_ > 0, latencies_.quantile_us(0.5), latencies_.quantile_us(0.9),
-        latencies_.quantile_us(0.99), latencies_.quantile_us(0.999), latencies_.max_us(),
-        since_sent_.quantile_us(0.5), since_sent_.quantile_us(0.99));
+    const auto rounded = [](double number, int digits = 1) {
+      return Json::verbatim(fmt::format("{:.{}f}", number, digits));
+    };
+    flags_.console.print_json({{"clients", options_.clients},
+                               {"pipeline", options_.pipeline},
+                               {"rate", options_.rate},
+                               {"seconds", rounded(elapsed, 3)},
+                               {"ok", count(Outcome::kOk)},
+                               {"unknown", count(Outcome::kUnknown)},
+                               {"rejected", count(Outcome::kRejected)},
+                               {"not_applied", count(Outcome::kNotApplied)},
+                               {"not_begun", not_begun_},
+                               {"wanted_per_second", options_.rate == 0 ? Json() : options_.rate},
+                               {"begun_per_second", rounded(begun_rate, 0)},
+                               {"ok_per_second", rounded(rate, 0)},
+                               {"percentiles_are_lower_bound", not_begun_ > 0},
+                               {"p50_us", rounded(latencies_.quantile_us(0.5))},
+                               {"p90_us", rounded(latencies_.quantile_us(0.9))},
+                               {"p99_us", rounded(latencies_.quantile_us(0.99))},
+                               {"p999_us", rounded(latencies_.quantile_us(0.999))},
+                               {"max_us", rounded(latencies_.max_us())},
+                               {"sent_p50_us", rounded(since_sent_.quantile_us(0.5))},
+                               {"sent_p99_us", rounded(since_sent_.quantile_us(0.99))}});
   } else {
     fmt::print("{} ok, {} unknown, {} rejected, {} not applied in {:.1f} s: {:.0f} per second\n",
                count(Outcome::kOk), count(Outcome::kUnknown), count(Outcome::kRejected),

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <cstdio>
 #include <fstream>
@@ -18,6 +17,8 @@
 
 #include "core/counter/change.h"
 #include "core/counter/operations.h"
+#include "core/integers.h"
+#include "core/json.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "net/posix/posix_platform.h"
@@ -55,8 +56,7 @@ std::string parse_line(std::string_view line, Counter& counter) {
   if (tab == std::string_view::npos) return fmt::format("{} has no tab", excerpt(line));
   const CleanText value = plain_number("", line.substr(0, tab));
   if (!value.ok()) return value.error;
-  const char* digits = value.text.data();
-  if (std::from_chars(digits, digits + value.text.size(), counter.value).ec != std::errc()) {
+  if (!read_integer(value.text, counter.value)) {
     return fmt::format("{} does not fit in 64 bits", excerpt(value.text));
   }
   line = line.substr(0, line.find(kExpiresIn, tab + 1));
@@ -69,10 +69,9 @@ std::string parse_line(std::string_view line, Counter& counter) {
     }
     // The backslash begins a code with two hexadecimal digits, such as \x0a.
     const std::string_view code = line.substr(i, 4);
-    const char* const after = code.data() + code.size();
+
     unsigned byte = 0;
-    if (code.size() < 4 || code[1] != 'x' ||
-        std::from_chars(code.data() + 2, after, byte, 16).ptr != after) {
+    if (code.size() < 4 || code[1] != 'x' || !read_integer(code.substr(2), byte, 16)) {
       return "write a backslash in a name as \\x5c";
     }
     counter.name += static_cast<char>(byte);
@@ -252,8 +251,8 @@ void CounterWalk::on_page(const std::string& reply) {
         to_remove_.push_back({std::string(counter.name), counter.value});
       }
     } else if (flags_.json) {
-      text += fmt::format("{{\"name\":{},\"value\":{}{}}}\n", json_string(counter.name),
-                          counter.value, left_ms ? fmt::format(",\"ttl_ms\":{}", *left_ms) : "");
+      Json one = Json::object({{"name", counter.name}, {"value", counter.value}});
+      text += (left_ms ? one.add("ttl_ms", *left_ms) : one).line();
     } else {
       text += to_line(counter.name, counter.value, left_ms);
     }
@@ -306,7 +305,7 @@ int CounterWalk::print_failure() {
 // completed. The reason for the failure is printed separately, by print_failure().
 void CounterWalk::print_removed_count(bool failed) const {
   if (flags_.json) {
-    fmt::print("{{\"found\":{},\"removed\":{}}}\n", found_count_, removed_count_);
+    flags_.console.print_json({{"found", found_count_}, {"removed", removed_count_}});
     return;
   }
   if (failed && removed_count_ == 0) return;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <numeric>
 #include <tuple>
 #include <vector>
 
@@ -29,6 +30,11 @@ bool has_answer_out_of_range(const History& history, std::span<const uint32_t> i
     __int128 up = 0;
     __int128 down = 0;
   };
+  uint64_t step = 0;  // divides all deltas
+  for (const uint32_t index : kept) {
+    const auto delta = static_cast<uint64_t>(history[index].delta);
+    step = std::gcd(step, history[index].delta < 0 ? -delta : delta);
+  }
   Sums begun;
   Sums ended;
   std::vector<Sums> ended_before(kept.size());
@@ -40,6 +46,14 @@ bool has_answer_out_of_range(const History& history, std::span<const uint32_t> i
     if (!is_return) ended_before[number] = ended;
     if (is_add) (op.delta < 0 ? sums.down : sums.up) += op.delta;
     if (!is_return || (is_add && !op.has_value)) continue;
+    if (step > 1 && (__int128{op.value} - options.initial) % step != 0) {
+      why.text = fmt::format(
+          "Counter {}: {} is impossible. The counter begins at {}, and each add is a multiple of "
+          "{}.",
+          checker::quoted(op.counter), describe(op), options.initial, step);
+      why.blame(kept[number]);
+      return true;
+    }
     const __int128 least = options.initial + ended_before[number].up + begun.down;
     const __int128 most = options.initial + ended_before[number].down + begun.up;
     if (op.value >= least && op.value <= most) continue;

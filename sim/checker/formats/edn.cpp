@@ -10,6 +10,8 @@
 #include <charconv>
 #include <utility>
 
+#include "core/integers.h"
+#include "core/text.h"
 #include "core/user_text.h"
 
 namespace tally::sim::checker {
@@ -102,11 +104,7 @@ const Datum* Datum::find(std::string_view key) const {
 }
 
 std::optional<int64_t> Datum::integer() const {
-  int64_t number = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, number);
-  if (kind != Kind::kAtom || code != std::errc() || stop != end) return std::nullopt;
-  return number;
+  return kind == Kind::kAtom ? whole_integer<int64_t>(text) : std::nullopt;
 }
 
 std::string Datum::canonical() const {
@@ -262,9 +260,7 @@ bool DatumReader::read_tagged(Datum& datum, size_t depth) {
   using google::protobuf::util::TimeUtil;
   if (google::protobuf::Timestamp time; tag == "#inst" && TimeUtil::FromString(datum.text, &time))
     datum.text = TimeUtil::ToString(time);
-  if (tag == "#uuid") {
-    for (char& c : datum.text) c = static_cast<char>(std::tolower(static_cast<uint8_t>(c)));
-  }
+  if (tag == "#uuid") datum.text = lower_case(datum.text);
   datum.tag = datum.tag.empty() ? std::string(tag) : fmt::format("{} {}", tag, datum.tag);
   return true;
 }
@@ -286,8 +282,7 @@ bool DatumReader::read_escape(std::string& out) {
   const auto read_hex = [&](uint32_t& code) {
     const std::string_view digits = text_.substr(at_, 4);
     at_ += digits.size();
-    const char* end = digits.data() + digits.size();
-    return digits.size() == 4 && std::from_chars(digits.data(), end, code, 16).ptr == end;
+    return digits.size() == 4 && read_integer(digits, code, 16);
   };
   const char c = text_[at_++];
   if (c != 'u') {

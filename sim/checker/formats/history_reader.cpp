@@ -329,45 +329,61 @@ size_t count_lines(std::string_view text) {
   return count;
 }
 
+constexpr std::string_view kWhiteSpace = " \t\r\n";
+
+// Returns the position of the ',' or ']' that ends the element of an array at `at`, or npos.
+size_t end_of_element(std::string_view text, size_t at) {
+  bool is_in_string = false;
+  for (size_t depth = 0; at < text.size(); ++at) {
+    const char c = text[at];
+    if (is_in_string && c == '\\') ++at;
+    if (c == '"') is_in_string = !is_in_string;
+    if (is_in_string) continue;
+    if (depth == 0 && (c == ',' || c == ']')) return at;
+    if (c == '{' || c == '[') ++depth;
+    if (depth > 0 && (c == '}' || c == ']')) --depth;
+  }
+  return text.npos;
+}
+
 // Calls `visit` with the text of each element of an array, as long as it returns true. `line` is
-// where the latest one begins. Returns false if the array is damaged.
+// where the latest one begins. Returns false if the array does not end with the text. Unlike
+// simdjson, this needs neither memory nor the end of the text.
 template <class Visit>
 bool for_each_element(std::string_view text, uint64_t& line, Visit visit) {
-  const simdjson::padded_string padded(without_byte_order_mark(text));
-  const char* counted = padded.data();
-  const auto go_to = [&](const char* place) {
-    for (; counted < place; ++counted)
-      line += *counted == '\n' || (*counted == '\r' && counted[1] != '\n') ? 1 : 0;
-  };
   line = 1;
-  ondemand::parser parser;
-  ondemand::document document;
-  ondemand::array array;
-  if (parser.iterate(padded).get(document) || document.get_array().get(array)) return false;
-  for (auto element : array) {
-    std::string_view operation;
-    if (element.raw_json_token().get(operation)) return false;
-    go_to(operation.data());
-    ondemand::object object;
-    if (!element.get_object().get(object) && object.raw_json().get(operation)) return false;
-    if (!visit(operation)) return true;
+  size_t counted = 0;
+  size_t end = text.find('[');
+  while (text[end] != ']') {
+    const size_t begin = text.find_first_not_of(kWhiteSpace, end + 1);
+    if (begin == text.npos) return false;
+    for (; counted < begin; ++counted)
+      line += text[counted] == '\n' || (text[counted] == '\r' && text[counted + 1] != '\n') ? 1 : 0;
+    const bool is_empty = text[end] == '[' && text[begin] == ']';
+    end = end_of_element(text, begin);
+    const std::string_view element = text.substr(begin, end - begin);
+    if (end == text.npos && element.starts_with('{')) return false;
+    if (!is_empty && !visit(element)) return true;
+    if (end == text.npos) return false;
   }
-  return document.current_location().error() == simdjson::OUT_OF_BOUNDS;
+  return text.find_first_not_of(kWhiteSpace, end + 1) == text.npos;
 }
 
 // The same for a history in either form. Each operation is followed by simdjson's padding.
 template <class Visit>
 bool for_each_operation(std::string_view text, uint64_t& line, Visit visit) {
-  if (is_json_array(text)) return for_each_element(text, line, visit);
+  std::string padded;  // for the last operations
+  const auto visit_padded = [&](std::string_view operation) {
+    if (static_cast<size_t>(text.end() - operation.end()) >= simdjson::SIMDJSON_PADDING)
+      return visit(operation);
+    padded.assign(operation).append(simdjson::SIMDJSON_PADDING, ' ');
+    return visit(std::string_view(padded).substr(0, operation.size()));
+  };
+  if (is_json_array(text)) return for_each_element(text, line, visit_padded);
   LineSplitter splitter(text);
-  std::string padded;  // for the last lines
   for (std::string_view operation; splitter.next(operation);) {
-    if (static_cast<size_t>(text.end() - operation.end()) < simdjson::SIMDJSON_PADDING) {
-      padded.assign(operation).append(simdjson::SIMDJSON_PADDING, ' ');
-      operation = std::string_view(padded).substr(0, operation.size());
-    }
     line = splitter.line_number();
-    if (!visit(operation)) break;
+    if (!visit_padded(operation)) break;
   }
   return true;
 }
@@ -524,6 +540,18 @@ bool is_json_array(std::string_view start) {
   return first != start.npos && start[first] == '[';
 }
 
+bool has_bad_operation(std::string_view start) {
+  LineReader reader;
+  bool is_bad = false;
+  uint64_t line = 0;
+  for_each_operation(start, line, [&](std::string_view text) {
+    Operation operation;
+    is_bad = !reader.read(text, operation).empty();
+    return !is_bad;
+  });
+  return is_bad;
+}
+
 HistorySource source_of_history(std::string_view text) {
   HistorySource source;
   uint64_t line = 0;
@@ -548,6 +576,8 @@ bool parse_history(std::string_view text, std::string_view file_name, History& o
     error.empty() ? watch.add(out.back()) : out.pop_back();
     return error.empty();
   });
+  if (!error.empty() && is_json_array(text))
+    error += fmt::format(" (element {} of the array)", out.size() + 1);
   if (!is_whole)
     error = "from here on, the array is not valid JSON; it may be truncated or damaged";
   if (!error.empty()) error = fmt::format("{}:{}: {}", file_name, line, error);

@@ -16,6 +16,8 @@ inline constexpr size_t kHistoryLineBytesMax = size_t{1} << 20;
 
 // In place of lines, a history may be one array of the same objects.
 bool is_json_array(std::string_view start);
+// Returns true if the beginning of such an array is enough for parse_history() to refuse it.
+bool has_bad_operation(std::string_view start);
 
 // Reads the operations of `text` into `out`, in the order of their lines, and returns true. If
 // something is wrong, returns false and sets `error` to "FILE:LINE: what is wrong and what would be

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <functional>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "sim/checker/objects/cell.h"
 #include "sim/checker/transactions/transaction_graph.h"
@@ -127,9 +127,7 @@ Isolation without_sessions(Isolation isolation) {
 
 uint32_t WordTable::number_of(const std::string& word) {
   uint32_t number = 0;
-  const char* end = word.data() + word.size();
-  const auto [stop, code] = std::from_chars(word.data(), end, number);
-  if (code == std::errc() && stop == end && number < kFirstText && word[0] != '0') return number;
+  if (read_integer(word, number) && number < kFirstText && word[0] != '0') return number;
   const auto [known, is_new] =
       numbers_.try_emplace(word, kFirstText + static_cast<uint32_t>(texts_.size()));
   if (is_new) texts_.push_back(word);

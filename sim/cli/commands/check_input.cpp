@@ -93,7 +93,10 @@ class HistoryInput {
 
   // Parses Tally's own format while it arrives, in blocks of whole lines.
   void read_counters(History& history) {
-    if (sim::is_json_array(text_) && !read_rest()) return;
+    if (sim::is_json_array(text_)) {
+      if (sim::has_bad_operation(text_)) return describe_error(history);
+      if (!read_rest()) return;
+    }
     do {
       if (!parse_block(is_at_end_, history)) return describe_error(history);
       if (parsed_bytes_ > 0 && text_.capacity() < input_bytes_) text_.reserve(input_bytes_);

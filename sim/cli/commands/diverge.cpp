@@ -5,10 +5,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 #include <filesystem>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/runner/child.h"
@@ -37,11 +37,11 @@ bool parse_step(std::string_view line, Step& step) {
   constexpr std::string_view kStart = "trail ";
   if (line.rfind(kStart, 0) != 0) return false;
   line.remove_prefix(kStart.size());
-  const auto [end, code] = std::from_chars(line.data(), line.data() + line.size(), step.event);
-  const auto used = static_cast<size_t>(end - line.data());
-  if (code != std::errc() || line.size() < used + 17) return false;
-  step.digest = std::string(line.substr(used + 1, 16));
-  step.text = std::string(line.substr(std::min(line.size(), used + 18)));
+  const std::optional<uint64_t> event = take_integer<uint64_t>(line);
+  if (!event || line.size() < 17) return false;
+  step.event = *event;
+  step.digest = std::string(line.substr(1, 16));
+  step.text = std::string(line.substr(std::min<size_t>(line.size(), 18)));
   return true;
 }
 

@@ -16,7 +16,6 @@
 #include <google/protobuf/util/json_util.h>
 #include <simdjson.h>
 
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <map>
@@ -26,6 +25,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "sim/cli/commands/web_server.h"
 #include "sim/cli/output/output.h"
@@ -75,10 +75,9 @@ class Debugger {
     const std::string_view path = request.path;
     const std::string_view prefix = "/run/";
     if (!path.starts_with(prefix)) return not_found(request);
-    const auto [end, code] =
-        std::from_chars(path.data() + prefix.size(), path.data() + path.size(), number);
-    if (code != std::errc() || number >= runs_.size()) return not_found(request);
-    const std::string_view rest = path.substr(static_cast<size_t>(end - path.data()));
+    std::string_view rest = path.substr(prefix.size());
+    number = take_integer<decltype(number)>(rest).value_or(runs_.size());
+    if (number >= runs_.size()) return not_found(request);
     if (request.is_post && rest.empty()) return add(number, request.body);
     if (request.is_post && rest == "/odds") return odds(number, request.body);
     if (request.is_post) return not_found(request);

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "core/json.h"
 #include "core/text.h"
 #include "sim/cli/output/output.h"
 #include "sim/cli/output/progress_line.h"
@@ -19,7 +20,6 @@
 #include "sim/cli/runner/run.h"
 #include "sim/cli/runner/shared_runs.h"
 #include "sim/cli/runner/supervisor.h"
-#include "sim/explain/json.h"
 #include "sim/explain/layout.h"
 #include "sim/plan/levels.h"
 #include "sim/replay/capsule.h"
@@ -112,22 +112,22 @@ void print_text(const ShrinkResult& result, const Size& before, const Size& afte
 void print_json(const ShrinkResult& result, const Size& before, const Size& after,
                 const ShrinkOptions& options, uint64_t cpu) {
   const auto size_json = [](const Size& size) {
-    return sim::Json::object({{"faults", size.faults},
-                              {"nodes", size.nodes},
-                              {"ops", size.operations},
-                              {"noise", size.noise},
-                              {"events", size.events}});
+    return Json::object({{"faults", size.faults},
+                         {"nodes", size.nodes},
+                         {"ops", size.operations},
+                         {"noise", size.noise},
+                         {"events", size.events}});
   };
-  const sim::Json all = sim::Json::object(
-      {{"fingerprint", fingerprint(result.after)},
-       {"message", message_of(result.after).text()},
-       {"before", size_json(before)},
-       {"after", size_json(after)},
-       {"minimal", result.minimal},
-       {"runs", result.run_count},
-       {"cpu_ns", cpu},
-       {"out", options.out},
-       {"replay", program_name() + " run --scenario " + shell_word(options.out)}});
+  const Json all =
+      Json::object({{"fingerprint", fingerprint(result.after)},
+                    {"message", message_of(result.after).text()},
+                    {"before", size_json(before)},
+                    {"after", size_json(after)},
+                    {"minimal", result.minimal},
+                    {"runs", result.run_count},
+                    {"cpu_ns", cpu},
+                    {"out", options.out},
+                    {"replay", program_name() + " run --scenario " + shell_word(options.out)}});
   fmt::print("{}", all.line());
 }
 

@@ -8,8 +8,8 @@
 #include <system_error>
 
 #include "core/text.h"
+#include "lib/cli/memory_limit.h"
 #include "sim/cli/output/dropped_variables.h"
-#include "sim/cli/output/memory_limit.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/wording.h"
 #include "sim/explain/activity.h"
@@ -63,14 +63,11 @@ sim::FailureText message_of(const RunResult& result) {
 namespace {
 
 Json json_of_violation(const Violation& violation) {
-  Json all = Json::object(
-      {{"oracle", name_of(violation.oracle)},
-       {"message", violation.message.text()},
-       {"event", violation.event},
-       {"fingerprint", fingerprint(violation)},
-       {"id", sim::failure_id(name_of(violation.oracle), violation.aliases.empty()
-                                                             ? violation.clause
-                                                             : violation.aliases.front())}});
+  Json all = Json::object({{"oracle", name_of(violation.oracle)},
+                           {"message", violation.message.text()},
+                           {"event", violation.event},
+                           {"fingerprint", fingerprint(violation)},
+                           {"id", sim::failure_id(name_of(violation.oracle), violation.clause)}});
   if (!violation.short_clause.empty()) all.add("case", short_fingerprint(violation));
   return all;
 }
@@ -352,7 +349,7 @@ std::string changed_inputs_text(const std::vector<std::string>& changes) {
 int flush_after(const std::function<int()>& command) {
   int code = kExitEnvironment;
   bool written = true;
-  exit_at_memory_limit();
+  exit_at_memory_limit(program_name(), kExitEnvironment);
   try {
     code = command();
     // fmt::print throws this exception if it cannot write to stdout, for example because stdout is

@@ -8,14 +8,12 @@
 #include <string>
 #include <vector>
 
+#include "core/json.h"
 #include "lib/cli/terminal.h"
-#include "sim/explain/json.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 
 namespace tally::tools {
-
-using sim::Json;
 
 // Returns true if the nodes are Tally's own, which alone have a server level.
 inline bool has_levels(const sim::Subject& subject) {
@@ -75,7 +73,7 @@ std::string result_json(const sim::RunResult& result, const std::string& replay,
 // Returns a shell command that repeats the run of this seed.
 std::string run_command_line(uint64_t seed, const std::string& flags);
 // For a run with a test: adds the further failures to its JSON, and describes them.
-void add_also(const sim::RunResult& result, sim::Json& line);
+void add_also(const sim::RunResult& result, Json& line);
 std::string also_text(const sim::RunResult& result);
 
 // Returns the line of a cluster file that sets aside the violations with this text.

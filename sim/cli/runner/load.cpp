@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <fstream>
@@ -13,6 +12,7 @@
 #include <system_error>
 #include <utility>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/cli/output/output.h"
@@ -55,9 +55,7 @@ std::vector<std::string> SubjectChoice::words() const {
 }
 
 bool parse_seed(std::string_view text, uint64_t& seed) {
-  const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), seed);
-  return !text.empty() && code == std::errc() && end == text.data() + text.size() &&
-         seed <= kSeedMax;
+  return read_integer(text, seed) && seed <= kSeedMax;
 }
 
 namespace {
@@ -214,8 +212,6 @@ std::string read_run(const std::string& name_or_file, LoadedRun& loaded) {
       loaded.scenario.set_story("The clients work, and no fault is injected.");
       return {};
     }
-    // Release a6ac1cb had this scenario under another name.
-    if (name_or_file == "wiped-node-stays-out") return read_run("wiped-node-is-repaired", loaded);
     text = built_in_scenarios()[name_or_file];
     if (text.empty() && fs::exists(name_or_file, error)) {
       return fmt::format("{}: this is not a regular file", name_or_file);

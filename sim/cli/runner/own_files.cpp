@@ -52,9 +52,7 @@ bool is_own_capsule(std::string_view head) {
   return head.starts_with("# A failing run. `tallysim replay FILE` ");
 }
 
-bool is_own_story(std::string_view head) {
-  return starts_with_any(head, {"# Shrunk from seed ", "# Shrunken from seed "});
-}
+bool is_own_story(std::string_view head) { return head.starts_with("# Shrunk from seed "); }
 
 bool is_own_export(std::string_view head) {
   return is_own_page(head) ||

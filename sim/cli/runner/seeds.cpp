@@ -5,11 +5,11 @@
 #include <xxhash.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstdlib>
 #include <string_view>
 #include <utility>
 
+#include "core/integers.h"
 #include "sim/cli/runner/load.h"
 #include "tally_commit.h"
 
@@ -20,12 +20,6 @@ namespace {
 // at least that many. A short and a long ID of the same commit therefore give the same seeds.
 constexpr size_t kIdDigits = 7;
 constexpr uint64_t kCountMax = uint64_t{1} << 40;
-
-bool parse_number(std::string_view text, uint64_t& value) {
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, value);
-  return !text.empty() && code == std::errc() && stop == end;
-}
 
 bool is_commit(std::string_view id) {
   return id.size() >= kIdDigits && id.size() <= 40 &&
@@ -46,7 +40,7 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
     }
   }
   uint64_t count = 0;
-  if (!is_commit(id) || !parse_number(text.substr(plus + 1), count) || count < 1 ||
+  if (!is_commit(id) || !read_integer(text.substr(plus + 1), count) || count < 1 ||
       count > kCountMax) {
     return fmt::format(
         "--seeds {}: give ID+COUNT, where ID is a commit ID (7 to 40 hexadecimal digits), `commit` "
@@ -65,7 +59,7 @@ std::string seeds_of_commit(std::string_view text, size_t plus, SeedRange& range
 std::string from_environment(const char* name, uint64_t& value, bool& is_set) {
   const char* text = std::getenv(name);
   is_set = text != nullptr;
-  if (!is_set || parse_number(text, value)) return {};
+  if (!is_set || read_integer(text, value)) return {};
   return fmt::format("{} is '{}', which is not a number", name, text);
 }
 
@@ -168,12 +162,12 @@ std::string take_shard(std::string& text, SeedRange& range) {
   uint64_t index = 0;
   uint64_t count = 0;
   bool fits = slash == std::string_view::npos ? which == "auto"
-                                              : parse_number(view.substr(slash + 1), count);
+                                              : read_integer(view.substr(slash + 1), count);
   if (fits && which == "auto") {
     const std::string error = shard_of_job(index, count);
     if (!error.empty()) return fmt::format("--shard {}: {}", text, error);
   } else {
-    fits = fits && parse_number(which, index);
+    fits = fits && read_integer(which, index);
   }
   if (!fits || index < 1 || index > count) {
     return fmt::format("--shard {}: give I/N with 1 <= I <= N, as in 3/8, or auto", text);

@@ -1,12 +1,13 @@
 #include "sim/cli/runner/supervisor.h"
 
 #include <fmt/format.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 
 #include <csignal>
 #include <utility>
 
-#include "sim/cli/output/memory_limit.h"
+#include "lib/cli/memory_limit.h"
 #include "sim/cli/runner/child.h"
 #include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/watchdog.h"
@@ -84,6 +85,14 @@ class EmulatedPrograms final : public Supervisor {
 RunResult Supervisor::death(int status) const {
   if (WIFEXITED(status) && WEXITSTATUS(status) == kExitOutOfMemory)
     return unsupported_run("the run needs more memory than ulimit allows");
+  rlimit cpu{};
+  getrlimit(RLIMIT_CPU, &cpu);
+  if (cpu.rlim_cur != RLIM_INFINITY && WIFSIGNALED(status) &&
+      (WTERMSIG(status) == SIGXCPU || WTERMSIG(status) == SIGKILL)) {
+    return unsupported_run(
+        fmt::format("the run's process is killed, and may use only {} s of CPU time (ulimit -t)",
+                    cpu.rlim_cur));
+  }
   std::string how = WIFSIGNALED(status) ? fmt::format("killed by signal {}", WTERMSIG(status))
                                         : fmt::format("exited with code {}", WEXITSTATUS(status));
   if (WIFEXITED(status) && WEXITSTATUS(status) == kExitEndlessEvent)

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -14,6 +13,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/output.h"
@@ -404,14 +404,14 @@ class Sweep {
 std::optional<FileKind> kind_of_seed_file(const SweepOptions& options, const std::string& name) {
   const size_t dash = name.find('-');
   if (dash == name.npos) return std::nullopt;
-  uint64_t seed = 0;
-  const char* end = name.data() + name.size();
-  const auto [rest, error] = std::from_chars(name.data() + dash + 1, end, seed);
+  std::string_view rest = std::string_view(name).substr(dash + 1);
+  const std::optional<uint64_t> number = take_integer<uint64_t>(rest);
+  if (!number) return std::nullopt;
+  const uint64_t seed = *number;
   const bool is_swept = seed >= options.first_seed && seed <= options.last_seed;
-  if (error != std::errc() || (!is_swept && seed < sim::kFirstRaftSeed)) return std::nullopt;
+  if (!is_swept && seed < sim::kFirstRaftSeed) return std::nullopt;
   if (capsule_path(options, seed).ends_with("/" + name)) return FileKind::kCapsule;
-  int ordinal = 1;
-  if (*rest == '-') std::from_chars(rest + 1, end, ordinal);
+  const int ordinal = rest.starts_with('-') ? leading_integer<int>(rest.substr(1)).value_or(1) : 1;
   if (options.shrink_ns > 0 && name == story_name(seed, ordinal)) return FileKind::kStory;
   return std::nullopt;
 }

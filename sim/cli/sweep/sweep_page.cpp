@@ -164,14 +164,12 @@ bool write_merged_page(const std::string& directory, const sim::SweepRecord& rec
   return is_done_with(directory, error) && write_page_file(page_path(directory), record, verdict);
 }
 
-int sweep_report_command(const SubjectChoice& choice, const std::string& source,
-                         const std::string& out) {
+int sweep_report_command(const std::string& source, const std::string& out) {
   sim::SweepRecord record;
   if (const std::string error = read_with_origin(source, record); !error.empty())
     return usage_error(error);
   if (const int code = check_named_file("--out", out, FileKind::kExport); code != kExitOk)
     return code;
-  add_missing_timelines(choice, fs::absolute(out).parent_path(), record);
   if (!write_page_file(out, record, verdict_of(record, SweepScope::kWhole)))
     return kExitEnvironment;
   fmt::print("{}: {} failed\n", out, counted(record.failed_count(), "run"));

@@ -31,7 +31,6 @@ bool write_merged_page(const std::string& directory, const sim::SweepRecord& rec
 
 // `tallysim report --sweep`: writes the page into the file `out`, and draws the timelines that
 // are missing. `source` is a directory of `sweep --out`, or the output of `sweep --json`.
-int sweep_report_command(const SubjectChoice& choice, const std::string& source,
-                         const std::string& out);
+int sweep_report_command(const std::string& source, const std::string& out);
 
 }  // namespace tally::tools

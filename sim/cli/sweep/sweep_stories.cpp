@@ -80,17 +80,6 @@ class StoryTeller {
   // Of the story from tell(), if that is shrunken.
   Clarity clarity() const { return clarity_; }
 
-  // Repeats the run in `path`. A `story` without a text gets that of this run.
-  std::optional<sim::FailureStory> retell(const std::string& path, sim::FailureStory story) {
-    const std::string command = fmt::format("{} explain {}", program_name(), shell_word(path));
-    const Step step = take_step("explaining", run_time_max_, [&](Channel& parent) {
-      return explain_file(path, command, parent);
-    });
-    if (story.text.empty()) story.text = step.text;
-    story = with_timeline(step, story);
-    return step.is_done ? std::optional(story) : std::nullopt;
-  }
-
  private:
   struct Step {
     bool is_done = false;
@@ -165,16 +154,8 @@ class StoryTeller {
   int explain_file(const std::string& path, const std::string& command, Channel& parent) const {
     LoadedRun loaded;
     sim::RunSpec spec;
-    std::string error;
-    if (has_swept()) {
-      error = load_for(options_.subject, path, loaded);
-      if (error.empty()) error = spec_of(loaded, seed_of({}, loaded.scenario), {}, spec);
-    } else {
-      dup2(STDOUT_FILENO, STDERR_FILENO);  // warnings about the cluster file are no story
-      RunOptions saved;
-      saved.scenario = path;
-      error = load_spec(options_.choice, saved, loaded, spec);
-    }
+    std::string error = load_for(options_.subject, path, loaded);
+    if (error.empty()) error = spec_of(loaded, seed_of({}, loaded.scenario), {}, spec);
     if (!error.empty()) return load_error(loaded, error);
     return write_story(loaded.scenario, spec, {!loaded.capsule, command}, parent);
   }
@@ -186,9 +167,6 @@ class StoryTeller {
     return error.empty() ? write_story(options_.scenario, spec, {false, run_.replay}, parent)
                          : usage_error(error);
   }
-
-  // False for saved results, whose runs name their own subject, and may have changed since.
-  bool has_swept() const { return options_.subject.planner != nullptr; }
 
   struct Caption {
     bool is_shrunken = false;
@@ -230,8 +208,7 @@ class StoryTeller {
                                           : fmt::format("repeated, the run has the verdict {}\n",
                                                         sim::to_string(result.verdict)));
           }
-          if (!result.violation || (!has_swept() && !ends_as(result, run_.kind)))
-            return kExitUndecided;
+          if (!result.violation) return kExitUndecided;
           draw(world, result, caption);
           return kExitOk;
         });
@@ -293,27 +270,6 @@ void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
       if (best == Clarity::kWhole || story->explain.empty()) break;
       if (best == Clarity::kPartOfRace && ++part_count == kSeedsForOtherSideMax) break;
     }
-  }
-}
-
-void add_missing_timelines(const SubjectChoice& choice, const std::string& directory,
-                           sim::SweepRecord& record) {
-  SweepOptions options;
-  options.choice = choice;
-  options.out_directory = directory;
-  const StoryHeartbeat heartbeat = [](const std::string&) { return true; };
-  for (const FailureKind& runs : kinds_to_tell(record)) {
-    const sim::FailedRun& run = shown_run(record, runs);
-    sim::FailureStory story{run.seed, "", ""};
-    if (record.stories.contains(run.kind)) story = record.stories.at(run.kind);
-    fs::path path = saved_capsule(run);
-    if (!story.explain.empty()) path.replace_filename(story_name(story.seed, 1));
-    std::error_code ignored;
-    if (fs::exists(path.parent_path() / timeline_name(story), ignored) ||
-        !fs::is_regular_file(path, ignored))
-      continue;
-    StoryTeller teller(options, heartbeat, run, std::chrono::minutes(1));
-    if (const auto told = teller.retell(path, story)) record.stories[run.kind] = *told;
   }
 }
 

@@ -19,11 +19,6 @@ using StoryHeartbeat = std::function<bool(const std::string& activity)>;
 void add_stories(const SweepOptions& options, const StoryHeartbeat& heartbeat,
                  sim::SweepRecord& record);
 
-// Draws into `directory` the timelines that saved results lack, such as those of earlier releases,
-// and adds their stories. Skips the runs that this program does not reproduce.
-void add_missing_timelines(const SubjectChoice& choice, const std::string& directory,
-                           sim::SweepRecord& record);
-
 // The name of the scenario that shrinking writes. `ordinal` counts the stories of a seed from 1.
 std::string story_name(uint64_t seed, int ordinal);
 // The name of the file that draws the run of `story`. It has a hash of the story, because another

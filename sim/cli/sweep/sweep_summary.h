@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/explain/json.h"
+#include "core/json.h"
 #include "sim/report/sweep_record.h"
 
 namespace tally::tools {
@@ -32,7 +32,7 @@ SweepVerdict verdict_of(const sim::SweepRecord& record, SweepScope scope);
 std::vector<std::string> undone_work(const sim::SweepRecord& record, SweepScope scope);
 
 // Adds the fields that the summaries of a sweep and of a merge share.
-void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, sim::Json& summary);
+void add_totals(const sim::SweepRecord& record, const SweepVerdict& judged, Json& summary);
 
 // By their names in SweepRecord::seen.
 struct Untested {

@@ -2,8 +2,7 @@
 
 #include <sys/socket.h>
 
-#include <charconv>
-
+#include "core/integers.h"
 #include "core/text.h"
 #include "sim/page/page.h"
 #include "sim/process/elf/binary.h"
@@ -22,9 +21,7 @@ std::string in_hex(std::string_view bytes) {
 // The field with this position, of those that commas separate. 0 if it is no number, as "-1".
 uint64_t hex_field(std::string_view text, int position = 0) {
   for (; position > 0; --position) text = bytes_from(text, text.find(',') + 1);
-  uint64_t value = 0;
-  std::from_chars(text.data(), text.data() + text.size(), value, 16);
-  return value;
+  return leading_integer<uint64_t>(text, 16).value_or(0);
 }
 
 // gdb shows no reason for an error, so we print it.

@@ -4,10 +4,10 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
 #include <fstream>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "core/user_text.h"
 
@@ -51,9 +51,7 @@ std::vector<std::vector<std::string>> rows_of(const Image& image, std::string_vi
 }
 
 uint32_t id_in(std::string_view text, std::string_view list) {
-  uint32_t id = 0;
-  const auto [end, error] = std::from_chars(text.begin(), text.end(), id);
-  if (error == std::errc() && end == text.end()) return id;
+  if (const auto id = whole_integer<uint32_t>(text)) return *id;
   throw ImageError{
       fmt::format("its user needs {}, which is neither a number nor in {}", excerpt(text), list)};
 }

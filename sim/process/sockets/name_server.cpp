@@ -34,8 +34,7 @@ std::optional<Question> question_in(std::string_view query) {
     const auto length = static_cast<uint8_t>(query[at]);
     if (length > NS_MAXLABEL || at > NS_MAXCDNAME) return std::nullopt;
     if (!name.empty()) name += '.';
-    for (const char letter : query.substr(at + 1, length))
-      name += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
+    name += lower_case(query.substr(at + 1, length));
     at += 1 + length;
   }
   if (at + 1 + NS_QFIXEDSZ > query.size()) return std::nullopt;

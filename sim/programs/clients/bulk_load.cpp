@@ -6,6 +6,7 @@
 #include <bit>
 #include <utility>
 
+#include "core/integers.h"
 #include "sim/programs/machines/program.h"
 #include "sim/world/stages.h"
 
@@ -54,7 +55,7 @@ std::vector<BulkLoad::Acknowledged> BulkLoad::share_of(uint64_t seed) const {
 
 bool BulkLoad::has_its_key(const std::string& request) {
   const size_t key = request.rfind(" k");
-  return key != request.npos && whole_number_in(request.substr(key + 2)) >= kFirstKey;
+  return key != request.npos && whole_integer<int64_t>(request.substr(key + 2)) >= kFirstKey;
 }
 
 void BulkLoad::end_writer(const char* reason) {

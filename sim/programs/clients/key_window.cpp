@@ -4,6 +4,7 @@
 #include <iterator>
 #include <string>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 #include "sim/programs/models/words.h"
 
@@ -16,7 +17,7 @@ constexpr int64_t kNewKeysMax = 64;
 // Drawn keys are `letter` and a number, and no other word is.
 std::string moved(const std::string& word, char letter, int64_t by) {
   const std::optional<int64_t> number =
-      word.starts_with(letter) ? whole_number_in(word.substr(1)) : std::nullopt;
+      word.starts_with(letter) ? whole_integer<int64_t>(word.substr(1)) : std::nullopt;
   return number ? letter + std::to_string(*number + by) : word;
 }
 

@@ -193,7 +193,7 @@ class TemplateClients final : public ProgramClients {
     std::vector<Finding> all;
     for (const std::string& cause : errand.causes()) {
       Finding& one = all.emplace_back(whole);
-      one.former_name = short_clause_of(whole);
+      one.case_name = short_clause_of(whole);
       one.symptom = with_symptom(printable(command.name), cause);
     }
     std::ranges::stable_sort(all, {},

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "core/text.h"
 #include "sim/explain/program_log.h"
 
 namespace tally::sim {
@@ -59,7 +60,7 @@ std::optional<Variable> read_variable(std::string_view text) {
 }
 
 std::string host_name_error(const std::string& name, const std::vector<std::string>& taken) {
-  const std::string small = in_small_letters(name);
+  const std::string small = lower_case(name);
   if (small.size() > 63 || small.find_first_not_of("0123456789.") == std::string::npos ||
       is_among(small[0], ".-") ||
       small.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-_") != std::string::npos)
@@ -68,7 +69,7 @@ std::string host_name_error(const std::string& name, const std::vector<std::stri
                             small.find_first_not_of("0123456789", 6) == std::string::npos;
   if (is_of_client || small == "localhost") return fmt::format("the name {} is taken", name);
   for (const std::string& other : taken) {
-    if (in_small_letters(other) == small)
+    if (lower_case(other) == small)
       return fmt::format("two nodes have the name {0}; write \"{0}{{id}}\"", name);
   }
   return {};

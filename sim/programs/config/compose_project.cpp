@@ -211,7 +211,7 @@ bool is_compose_file(const std::string& path) {
   const CleanText file = read_cluster_text(path);
   const std::string text = "\n" + file.text;
   if (trimmed(text).starts_with('{') || text.find("\nservices:") != text.npos) return true;
-  const std::string extension = in_small_letters(fs::path(path).extension().string());
+  const std::string extension = lower_case(fs::path(path).extension().string());
   return extension == ".yaml" || extension == ".yml" || extension == ".json";
 }
 

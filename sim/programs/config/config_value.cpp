@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 #include "sim/programs/config/compose_project.h"
 
@@ -107,9 +107,7 @@ bool ConfigValue::has_kind(Datum::Kind kind) const {
 
 int64_t ConfigValue::number_in(std::string_view digits, int64_t most, int base) const {
   int64_t value = -1;
-  if (std::from_chars(digits.begin(), digits.end(), value, base).ptr != digits.end() || value < 0 ||
-      value > most)
-    refuse();
+  if (!read_integer(digits, value, base) || value < 0 || value > most) refuse();
   return value;
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "core/text.h"
 #include "sim/explain/program_log.h"
 #include "sim/programs/config/compose_project.h"
 
@@ -55,13 +56,13 @@ Neighbours neighbours_of(const Project& project, uint32_t first, const Service* 
       names.insert({service.name, replica.name(), container, service.host_name, service.full_name});
       names.erase("");
       for (const std::string& name : names) {
-        by_name[in_small_letters(name)].insert(number);
-        by_name[in_small_letters(fmt::format("{}.{}", name, network))].insert(number);
+        by_name[lower_case(name)].insert(number);
+        by_name[lower_case(fmt::format("{}.{}", name, network))].insert(number);
       }
     }
     if (asker != nullptr && all.names.contains(number)) {
       for (const auto& [alias, target] : asker->links) {
-        if (target == service.name) by_link[in_small_letters(alias)].insert(number);
+        if (target == service.name) by_link[lower_case(alias)].insert(number);
       }
     }
     ++number;

@@ -51,8 +51,8 @@ struct Finding {
   std::string symptom = {};
   std::string where = {};  // the place in the program's code, unless `symptom` has it
   std::string who = {};    // a test's name, or Launch::title; "" if no single program is at fault
-  // The fingerprint's clause in earlier releases, unless that was `rule` and `symptom`.
-  std::string former_name = {};
+  // The name of its case in a JUnit report, unless that is `rule` and `symptom`.
+  std::string case_name = {};
   // False if other failures may get the same name, so that a `known` line would hide them too.
   bool is_offered = true;
   Quotes quotes = Quotes::kPlain;
@@ -61,10 +61,6 @@ struct Finding {
   std::optional<size_t> write = {};  // the call that has come to harm
   // The rule is broken when this call has ended. By default, it is the last of `calls`.
   std::optional<size_t> shown_by = {};
-  // By these, files of earlier releases know it. The first gives the id, which never changes.
-  std::vector<std::string> former_clauses = {};
-  // The clause of another failure, whose `known` line must not hide this one by a former clause.
-  std::string lookalike = {};
   Cycle cycle = {};
   std::optional<Scene> scene = {};
 };

@@ -23,7 +23,6 @@ void Instances::add(Finding finding) {
   const auto alike = std::ranges::find_if(all_, [&](const Finding& one) {
     return one.rule == finding.rule && one.symptom == finding.symptom &&
            one.anomaly == finding.anomaly && one.rival == finding.rival &&
-           one.former_clauses == finding.former_clauses &&
            harms_late_write(one, history_) == harms_late_write(finding, history_);
   });
   if (alike == all_.end()) return all_.push_back(std::move(finding));

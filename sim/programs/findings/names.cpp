@@ -42,7 +42,7 @@ size_t fingerprint_size(Oracle oracle, const std::string& clause) {
 // with the name alone stands for any failure but a hang.
 bool is_known_test(const Finding& finding, const std::string& text) {
   const size_t name_end = fingerprint_size(Oracle::kTest, finding.who);
-  const bool is_hang = finding.rule == kTestHangs && finding.former_name.empty();
+  const bool is_hang = finding.rule == kTestHangs && finding.case_name.empty();
   const auto fits = [&](const std::string& whole, size_t begin, size_t end) {
     if (end > name_end) return begin < name_end || is_hang;
     // "test: connects" names another test than "connects twice".
@@ -88,28 +88,21 @@ std::string clause_of(const Finding& finding) {
 }
 
 std::string short_clause_of(const Finding& finding) {
-  if (!finding.former_name.empty()) return finding.former_name;
+  if (!finding.case_name.empty()) return finding.case_name;
   return finding.oracle == Oracle::kTest ? clause_of(finding)
                                          : joined_parts(finding.rule, finding.symptom);
 }
 
 std::vector<std::string> aliases_of(const Finding& finding) {
-  std::vector<std::string> aliases = finding.former_clauses;
-  if (!finding.former_name.empty()) aliases.push_back(finding.former_name);
-  if (finding.rival != Harm::kOther)
-    aliases.push_back(with_symptom(finding.rule, name_of(finding.rival)));
-  return aliases;
+  if (finding.rival == Harm::kOther) return {};
+  return {with_symptom(finding.rule, name_of(finding.rival))};
 }
 
 bool is_known_as(const Finding& finding, const std::string& text) {
-  if (!finding.lookalike.empty() &&
-      text == fingerprint(Violation{finding.oracle, finding.lookalike, {}}))
-    return false;
   const auto has_it = [&](const std::string& clause) {
     return has_text(finding.oracle, clause, text);
   };
-  if (finding.oracle == Oracle::kTest && !finding.who.empty())
-    return is_known_test(finding, text) || std::ranges::any_of(finding.former_clauses, has_it);
+  if (finding.oracle == Oracle::kTest && !finding.who.empty()) return is_known_test(finding, text);
   // The name of a server alone is no failure, and "db" is not "db-proxy".
   const size_t where_end = fingerprint_size(finding.oracle, how_and_where(finding));
   const auto says_how = [&](const std::string& whole, size_t begin, size_t end) {

@@ -65,7 +65,7 @@ constexpr std::string_view kDiskErrorWords[] = {
     "eio:",          "disk full",          "disk is full"};
 
 bool has_any(std::string_view text, std::span<const std::string_view> parts) {
-  const std::string small = in_small_letters(text);
+  const std::string small = lower_case(text);
   return std::ranges::any_of(parts,
                              [&](std::string_view part) { return small.find(part) != small.npos; });
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/text.h"
 #include "sim/explain/program_log.h"
 #include "sim/programs/models/words.h"
 
@@ -11,7 +12,7 @@ namespace {
 
 // Returns true if a run of letters in `text` is among `words`, which has spaces around each.
 bool has_word_of(std::string_view text, std::string_view words) {
-  std::string small = in_small_letters(text);
+  std::string small = lower_case(text);
   std::ranges::replace_if(
       small, [](char c) { return c < 'a' || c > 'z'; }, ' ');
   return std::ranges::any_of(words_in(small), [&](const std::string& one) {

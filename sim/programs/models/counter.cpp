@@ -1,6 +1,7 @@
 // The model "counter": `add KEY NUMBER` and `get KEY` both answer with the value.
 #include <algorithm>
 
+#include "core/integers.h"
 #include "sim/programs/models/order.h"
 #include "sim/workload/counters.h"
 
@@ -15,10 +16,10 @@ Operation counter_operation_of(const ClientCall& call) {
   operation.kind = call.is_read ? Operation::Kind::kGet : Operation::Kind::kAdd;
   operation.status = call.outcome();
   operation.counter = call.key;
-  if (!call.is_read) operation.delta = whole_number_in(call.arguments[0]).value_or(0);
+  if (!call.is_read) operation.delta = whole_integer<int64_t>(call.arguments[0]).value_or(0);
   operation.invoke_ns = call.invoke_time;
   operation.return_ns = call.return_time;
-  if (call.result) operation.value = whole_number_in(*call.result).value_or(0);
+  if (call.result) operation.value = whole_integer<int64_t>(*call.result).value_or(0);
   return operation;
 }
 
@@ -41,7 +42,7 @@ class CounterModel final : public ClusterModel {
   std::optional<std::string> expected_instead(const ClientCall& call, const std::string& answer,
                                               const std::string* /*letters*/) const override {
     const bool needs_no_value = options().is_eventual && call.function == "add" && answer == "ok";
-    if (whole_number_in(answer) || needs_no_value) return std::nullopt;
+    if (whole_integer<int64_t>(answer) || needs_no_value) return std::nullopt;
     return "the value of the counter";
   }
 

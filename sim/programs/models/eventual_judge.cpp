@@ -10,6 +10,7 @@
 #include <string>
 #include <unordered_map>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 #include "sim/programs/findings/instances.h"
 #include "sim/programs/models/log_judge.h"
@@ -52,7 +53,7 @@ Finding lost_write(std::string message, std::vector<size_t> calls, std::optional
                        Harm::kLostWrite);
 }
 
-__int128 amount_in(const std::string& text) { return whole_number_in(text).value_or(0); }
+__int128 amount_in(const std::string& text) { return whole_integer<int64_t>(text).value_or(0); }
 
 // Returns the written values that a read shows.
 std::set<std::string> values_in(const Replicated& model, const std::string& answer) {

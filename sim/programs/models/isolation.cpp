@@ -152,7 +152,7 @@ Checked check_transactions(TransactionHistory history, const CallHistory& calls,
                      calls[*result.repeater].request};
   const TransactionHistory whole = history;
   LostAppends lost_appends(whole, calls);
-  std::vector<Finding> losses = lost_appends.find(options, circumstances);
+  const std::vector<Finding> losses = lost_appends.find(options, circumstances);
   Instances found(calls);
   if (!losses.empty() && !result.anomalies.empty()) {
     const std::string first = result.anomalies.front().name;
@@ -160,10 +160,7 @@ Checked check_transactions(TransactionHistory history, const CallHistory& calls,
     result = check_isolation(history, level);
     if (std::ranges::count(result.anomalies, first, &Anomaly::name) == 0 ||
         first == "G-single-realtime") {
-      for (Finding& loss : losses) {
-        loss.former_clauses = {first};
-        found.add(loss);
-      }
+      for (const Finding& loss : losses) found.add(loss);
     }
   }
   for (const Anomaly& anomaly : result.anomalies) found.add(finding_of(anomaly, whole, calls));

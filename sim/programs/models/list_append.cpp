@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "core/integers.h"
 #include "core/user_text.h"
 #include "sim/programs/models/isolation.h"
 
@@ -28,7 +29,8 @@ std::vector<ListStep> list_steps_in(const std::string& request) {
     steps.push_back({words[at + 1]});
     at += size;
     if (size == 2) continue;
-    if (std::to_string(whole_number_in(words[at - 1]).value_or(0)) != words[at - 1]) return {};
+    if (std::to_string(whole_integer<int64_t>(words[at - 1]).value_or(0)) != words[at - 1])
+      return {};
     steps.back().item = words[at - 1];
   }
   return steps;

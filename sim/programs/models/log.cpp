@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "core/integers.h"
 #include "sim/programs/models/log_judge.h"
 #include "sim/programs/models/watches.h"
 
@@ -20,7 +21,7 @@ class LogModel final : public ClusterModel {
 
   std::optional<std::string> expected_instead(const ClientCall& call, const std::string& answer,
                                               const std::string* /*letters*/) const override {
-    if (!only_reads(call) && !whole_number_in(answer)) return "the position of the item";
+    if (!only_reads(call) && !whole_integer<int64_t>(answer)) return "the position of the item";
     if (only_reads(call) && !log_items_in(answer)) return "words such as 1=5, or an empty line";
     return std::nullopt;
   }

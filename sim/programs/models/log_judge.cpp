@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "core/integers.h"
 #include "sim/programs/findings/instances.h"
 #include "sim/programs/models/model.h"
 #include "sim/programs/models/watches.h"
@@ -35,7 +36,8 @@ class LogJudge {
     judged_ = index;
     const Call& call = all_[index];
     if (call.function == "append") {
-      return see({whole_number_in(all_[index].answer()).value_or(0), call.arguments[0]}, index);
+      return see({whole_integer<int64_t>(all_[index].answer()).value_or(0), call.arguments[0]},
+                 index);
     }
     const std::vector<LogItem>& items = reads_[index];
     if (!allows_old_reads_) check_for_missing(items, index);
@@ -72,7 +74,7 @@ class LogJudge {
     if (anomaly == Harm::kLostWrite && finding.rule != kLostItem && !allows_old_reads_) {
       finding.message = fmt::format("{} never comes back, and {}: {}",
                                     all_[write.value()].arguments[0], rule, message);
-      finding.former_clauses = {std::exchange(finding.rule, kLostItem)};
+      finding.rule = kLostItem;
     }
     findings_.add(std::move(finding));
   }
@@ -199,7 +201,7 @@ std::optional<std::vector<LogItem>> log_items_in(const std::string& answer) {
   std::vector<LogItem> items;
   for (const std::string& word : words_in(answer)) {
     const size_t mark = word.find('=');
-    const std::optional<int64_t> position = whole_number_in(word.substr(0, mark));
+    const std::optional<int64_t> position = whole_integer<int64_t>(word.substr(0, mark));
     if (mark == std::string::npos || !position) return std::nullopt;
     items.push_back({*position, word.substr(mark + 1)});
   }

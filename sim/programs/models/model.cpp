@@ -7,6 +7,7 @@
 #include <deque>
 #include <set>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/workload/model_workload.h"
@@ -78,7 +79,7 @@ std::string ClusterModel::request_error(const std::string& line) const {
   const bool needs_number = row().plain_command.ends_with("{small}");
   if (call.function == command && call.arguments.size() == 1 &&
       line.find('%') == std::string::npos && !call.arguments[0].empty() &&
-      (!needs_number || whole_number_in(call.arguments[0]))) {
+      (!needs_number || whole_integer<int64_t>(call.arguments[0]))) {
     return {};
   }
   return fmt::format("a request is '{} KEY' or '{} KEY {}'", row().reader, command,

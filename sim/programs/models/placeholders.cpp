@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "core/text.h"
 #include "sim/explain/program_log.h"
 
 namespace tally::sim {
@@ -31,7 +32,7 @@ std::vector<std::string> placeholders_in_capitals(std::string_view text,
   for (size_t at = text.find('{'); at != std::string_view::npos; at = text.find('{', at + 1)) {
     constexpr size_t kPlaceholderBytesMax = 8;
     const std::string_view head = text.substr(at, kPlaceholderBytesMax);
-    const std::string name = placeholder_at(in_small_letters(head));
+    const std::string name = placeholder_at(lower_case(head));
     if (!values.contains(name) || placeholder_at(head) == name) continue;
     if (at == 0 || (text[at - 1] != '$' && text[at - 1] != '{'))
       found.emplace_back(head.substr(0, name.size() + 2));
@@ -42,7 +43,7 @@ std::vector<std::string> placeholders_in_capitals(std::string_view text,
 std::string with_small_placeholders(std::string word, const Placeholders& values) {
   if (word.find_first_of(" \t\n'\"$") != std::string::npos) return word;
   for (const std::string& typed : placeholders_in_capitals(word, values)) {
-    word.replace(word.find(typed), typed.size(), in_small_letters(typed));
+    word.replace(word.find(typed), typed.size(), lower_case(typed));
   }
   return word;
 }

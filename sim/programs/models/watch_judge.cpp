@@ -9,6 +9,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "core/integers.h"
 #include "sim/programs/findings/instances.h"
 #include "sim/programs/models/log_judge.h"
 #include "sim/programs/models/running_best.h"
@@ -113,7 +114,7 @@ class StreamJudge {
   bool is_unplaced(const Change& one) const { return one.revision == 0 && !is_log(); }
   static size_t source_of(const Change& one) { return one.sender.value_or(one.shown_by); }
   int64_t asked_revision(size_t call) const {
-    return whole_number_in(all_[call].arguments[0]).value_or(0);
+    return whole_integer<int64_t>(all_[call].arguments[0]).value_or(0);
   }
   std::string text_of(const WatchEvent& event) const {
     if (is_log()) return fmt::format("{}={}", event.revision, event.value);
@@ -387,7 +388,7 @@ class StreamJudge {
   void check_compacted(int64_t revision, const std::vector<size_t>& calls) {
     if (revision < 1 && !is_log()) return;  // there is no such revision
     const ClientCall* widest = compactions_.before(end_of(calls.back()) + 1);
-    if (widest != nullptr && whole_number_in(widest->arguments[0]) > revision) return;
+    if (widest != nullptr && whole_integer<int64_t>(widest->arguments[0]) > revision) return;
     find(breach("a revision is wrongly called compacted",
                 fmt::format("no compaction before can have taken the revision {}", revision),
                 calls));

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/integers.h"
+
 namespace tally::sim {
 namespace {
 
@@ -11,7 +13,7 @@ constexpr int64_t kRevisionMax = INT64_MAX / 2;
 bool is_log(Streams streams) { return streams == Streams::kLogs; }
 
 std::optional<int64_t> revision_in(const std::string& word, int64_t least) {
-  const std::optional<int64_t> number = whole_number_in(word);
+  const std::optional<int64_t> number = whole_integer<int64_t>(word);
   return number >= least && number <= kRevisionMax ? number : std::nullopt;
 }
 
@@ -132,7 +134,7 @@ int64_t Watches::revision_for(const std::string& word, const Watcher& watcher,
   if (const std::optional<int64_t> offset = offset_in(word))
     return std::clamp((newest_.contains(stream) ? newest_.at(stream) : 0) + *offset, least_,
                       kRevisionMax);
-  return std::max(least_, whole_number_in(word).value_or(oldest_));
+  return std::max(least_, whole_integer<int64_t>(word).value_or(oldest_));
 }
 
 bool Watches::is_streamed(const WatchEvent& event, const Watcher& watcher) const {
@@ -163,7 +165,8 @@ void Watches::prepare(size_t watcher, uint64_t end_count, ClientCall& call) {
 
 void Watches::on_end(size_t watcher, size_t index, const ClientCall& call) {
   Watcher& one = watchers_[watcher];
-  const int64_t asked = call.arguments.empty() ? 0 : whole_number_in(call.arguments[0]).value_or(0);
+  const int64_t asked =
+      call.arguments.empty() ? 0 : whole_integer<int64_t>(call.arguments[0]).value_or(0);
   if (call.function == "compact" && call.status != Call::Status::kFailed)
     oldest_ = std::max(oldest_, asked);
   const WatchAnswer answer = answer_of(streams_, call);

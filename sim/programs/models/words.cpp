@@ -1,19 +1,12 @@
 #include "sim/programs/models/words.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "core/integers.h"
 #include "core/text.h"
 #include "core/user_text.h"
 
 namespace tally::sim {
-
-std::optional<int64_t> whole_number_in(const std::string& text) {
-  int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, value);
-  return code == std::errc() && stop == end ? std::optional(value) : std::nullopt;
-}
 
 std::vector<std::string> words_in(const std::string& text) {
   const auto is_space = [](char c) { return c == ' ' || (c >= '\t' && c <= '\r'); };

@@ -11,7 +11,6 @@
 
 namespace tally::sim {
 
-std::optional<int64_t> whole_number_in(const std::string& text);
 std::vector<std::string> words_in(const std::string& text);
 std::string first_word_of(std::string_view text);
 std::string_view without_first_word(std::string_view text);

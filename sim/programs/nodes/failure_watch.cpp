@@ -39,8 +39,8 @@ void FailureWatch::on_line(std::string_view line, const std::string& path) {
   if (last.matched.empty() && !last.quote.wants_more()) report_line(last);
 }
 
-void FailureWatch::on_crash(const Ending& crash, std::string when, std::string exit_rule) {
-  if (!crash_) crash_ = {crash, std::move(when), std::move(exit_rule)};
+void FailureWatch::on_crash(const Ending& crash, std::string when) {
+  if (!crash_) crash_ = {crash, std::move(when)};
   seen_at_ = seen_at_.value_or(programs_.now());
 }
 
@@ -65,10 +65,6 @@ std::string FailureWatch::with_first_line(const std::string& symptom) const {
   return symptom.find(words) != symptom.npos ? symptom : with_symptom(symptom, words);
 }
 
-std::string FailureWatch::exit_symptom(const Ending& end, const std::string& error) const {
-  return joined_parts(with_first_line(error), frames_of(end));
-}
-
 Finding FailureWatch::finding_of(const Marked& marked) const {
   // The line is the failure itself, so it stands in the headline, which shrunk stories repeat.
   const std::vector<std::string> lines = marked.quote.lines();
@@ -85,26 +81,7 @@ Finding FailureWatch::finding_of(const Marked& marked) const {
       .scene = Scene{marked.at, program_.number()}};
 }
 
-// Files of 0.6.0 know a crash by when it has happened, and by the first error before it. An error
-// that the program has survived would match other crashes too, and is left out.
-std::vector<std::string> FailureWatch::former_clauses(const Crash& crash,
-                                                      bool breaks_exit_rule) const {
-  const Ending& end = crash.end;
-  const bool is_unrelated = program_.has_earlier_error(end);
-  const std::string how = program_.machine().exit() ? program_.exit_text() : end.how;
-  const std::string error =
-      is_unrelated ? "" : program_.console_log().symptom(end.scene.at - kMoment);
-  std::vector<std::string> clauses = {
-      with_symptom(kCrashRule, joined_parts(joined_parts(end.text(), error), frames_of(end)))};
-  const bool has_error = !is_unrelated && !program_.console_log().symptom(end.began_at).empty();
-  if (!lines_.empty()) clauses.insert(clauses.begin(), short_clause_of(finding_of(lines_.front())));
-  clauses.insert(
-      breaks_exit_rule ? clauses.begin() : clauses.end(),
-      with_symptom(crash.exit_rule, exit_symptom(end, has_error ? program_.symptom() : how)));
-  return clauses;
-}
-
-void FailureWatch::report_crash(bool breaks_exit_rule) {
+void FailureWatch::report_crash() {
   drop_lines_of_data();
   const Crash crash = *std::exchange(crash_, std::nullopt);
   const Ending& end = crash.end;
@@ -113,27 +90,14 @@ void FailureWatch::report_crash(bool breaks_exit_rule) {
                                   : "on " + name_ + ", " + end.program;
   const FailureText words = end.message.empty() ? program_.log().last_words(end.began_at)
                                                 : FailureText::quoting("It says:", end.message);
-  // A defect is not the exit that its program may have meant after an error.
-  const bool is_error_its_own =
-      !end.message.empty() &&
-      program_.last_complaint().find(end.first_line().substr(0, 16)) != std::string::npos;
-  const bool has_lookalike = end.kind == Ending::Kind::kDefect && !is_error_its_own &&
-                             !program_.console_log().symptom(end.began_at).empty();
-  programs_.findings.report(
-      {.oracle = Oracle::kProcess,
-       .rule = kCrashRule,
-       .message = fmt::format("{} {}, {}", subject, end.how, crash.when) + words +
-                  program_.advice_if_starting(),
-       .symptom = with_first_line(end.symptom),
-       .where = end.where,
-       .who = program_.launch().title,
-       .former_name = end.kind == Ending::Kind::kKilled && breaks_exit_rule
-                          ? with_symptom(crash.exit_rule,
-                                         exit_symptom(program_.last_ending(), program_.symptom()))
-                          : "",
-       .former_clauses = former_clauses(crash, breaks_exit_rule),
-       .lookalike = has_lookalike ? with_symptom(crash.exit_rule, program_.symptom()) : "",
-       .scene = end.scene});
+  programs_.findings.report({.oracle = Oracle::kProcess,
+                             .rule = kCrashRule,
+                             .message = fmt::format("{} {}, {}", subject, end.how, crash.when) +
+                                        words + program_.advice_if_starting(),
+                             .symptom = with_first_line(end.symptom),
+                             .where = end.where,
+                             .who = program_.launch().title,
+                             .scene = end.scene});
 }
 
 void FailureWatch::report_exit(const std::string& when, const std::string& rule,
@@ -144,12 +108,11 @@ void FailureWatch::report_exit(const std::string& when, const std::string& rule,
                   .rule = rule,
                   .message = fmt::format("{} {}, {}", name_, program_.exit_text(), when) +
                              program_.last_words(),
-                  .symptom = exit_symptom(end, program_.symptom()),
+                  .symptom = joined_parts(with_first_line(program_.symptom()), frames_of(end)),
                   .where = end.where,
                   .who = program_.launch().title,
                   .scene = end.scene};
   if (!end.message.empty() && program_.has_earlier_error(end)) {
-    finding.former_clauses = {short_clause_of(finding)};
     finding.symptom = with_first_line(end.symptom);
     finding.message += FailureText::quoting("Its last:", end.message);
   }
@@ -169,7 +132,7 @@ void FailureWatch::report() {
     const std::string reported = lines_.front().symptom();
     std::erase_if(lines_, [&](const Marked& one) { return one.symptom() == reported; });
   } else if (crash_) {
-    report_crash(/*breaks_exit_rule=*/false);
+    report_crash();
   }
   crash_.reset();
   seen_at_.reset();

@@ -19,14 +19,14 @@ class FailureWatch {
 
   // `path` is that of a log file, or "".
   void on_line(std::string_view line, const std::string& path = {});
-  // `when` is for the message, and `exit_rule` is what an exit would break now.
-  void on_crash(const Ending& crash, std::string when, std::string exit_rule);
+  // `when` is for the message.
+  void on_crash(const Ending& crash, std::string when);
   bool has_crash() const { return crash_.has_value(); }
   // Returns how long it still waits before report(), or nullopt if it has seen nothing.
   std::optional<Duration> time_left() const;
   // These report that the whole node has ended. A marked line counts as a part of that.
-  // `breaks_exit_rule`: a mere exit would be a violation too. REQUIRES: has_crash()
-  void report_crash(bool breaks_exit_rule);
+  // REQUIRES: has_crash()
+  void report_crash();
   void report_exit(const std::string& when, const std::string& rule, const FailureText& advice);
   // Reports the first failure that it has seen, if any.
   void report();
@@ -46,13 +46,10 @@ class FailureWatch {
   struct Crash {
     Ending end;
     std::string when;
-    std::string exit_rule;
   };
 
   void drop_lines_of_data();
   std::string with_first_line(const std::string& symptom) const;
-  std::string exit_symptom(const Ending& end, const std::string& error) const;
-  std::vector<std::string> former_clauses(const Crash& crash, bool breaks_exit_rule) const;
   Finding finding_of(const Marked& marked) const;
   void report_line(const Marked& marked) { programs_.findings.report(finding_of(marked)); }
 

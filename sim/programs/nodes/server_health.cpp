@@ -137,7 +137,7 @@ bool ServerRole::judge_crash(const Ending& crash) {
   }
   if (!is_defect && has_damaged_disk()) return false;
   if (crash.kind == Ending::Kind::kAbort && excuse_abort(crash)) return false;
-  failures_.on_crash(crash, age_text(crash.scene.at), exit_rule());
+  failures_.on_crash(crash, age_text(crash.scene.at));
   return true;
 }
 
@@ -145,10 +145,7 @@ void ServerRole::judge_exit() {
   exit_text_ = program_.exit_text();
   const std::optional<ProgramExit> exit = program_.machine().exit();
   const bool may_exit = program_.launch().may_exit;
-  if (failures_.has_crash()) {
-    return failures_.report_crash(!may_exit && life_.phase != Phase::kAskedToStop &&
-                                  !life_.disk_trouble_at && !has_damaged_disk());
-  }
+  if (failures_.has_crash()) return failures_.report_crash();
   if (!exit) return;
   if (gives_up_on_disk(program_.last_ending())) {
     exit_text_ += ", as it may after a full or failing disk";

@@ -42,14 +42,8 @@ Finding finding_of_test(const FailedTest& test, const std::string& how, uint32_t
           .message = message.cleaned(kVerdictBytesMax),
           .where = clause_from(test.place),
           .who = clause_from(test.name),
-          .former_name = clause_from(test.name),
+          .case_name = clause_from(test.name),
           .scene = Scene{test.at, node}};
-}
-
-// Files of 0.7.0 know any failure of these runners by the command's last words.
-bool is_known_by_last_words(const FailedTest& test, const TestReport& report) {
-  constexpr std::string_view kRunners[] = {"ctest", "jest", "JUnit", "Maven", "mocha"};
-  return !test.is_nested && std::ranges::count(kRunners, report.runner) > 0;
 }
 
 Finding finding_of_hang(const TestReport& report, const TestEnd& end) {
@@ -97,8 +91,7 @@ std::optional<Finding> finding_of_end(const TestReport& report, const TestEnd& e
       cause.message.empty() ? end.last_words : FailureText::quoting("It says:", cause.message);
   const std::string words = parting_words(end);
   if (!report.running.empty()) {
-    finding.who = finding.former_name = clause_from(report.running);
-    if (is_known_by_last_words({}, report)) finding.former_clauses = {words};
+    finding.who = finding.case_name = clause_from(report.running);
     finding.rule = cause.is_crash() ? with_symptom(kTestCrashes, words) : how;
     return finding;
   }
@@ -106,7 +99,7 @@ std::optional<Finding> finding_of_end(const TestReport& report, const TestEnd& e
   finding.is_offered = cause.is_crash();
   finding.rule = end.exit->has_failed() ? words : report.runner + " breaks off";
   if (!cause.where.empty()) {
-    finding.former_name = finding.rule;
+    finding.case_name = finding.rule;
     finding.rule = with_symptom(finding.rule, clause_from(cause.where));
   }
   return finding;
@@ -130,8 +123,6 @@ TestVerdict judge_test(const TestReport& report, const TestEnd& end) {
         verdict.findings.emplace_back(finding_of_test(test, how_of(test, end), end.node));
     if (has_succeeded && !report.is_tap)
       finding.message += FailureText::sentence("The command exits with the code 0 all the same");
-    if (end.exit && !has_succeeded && is_known_by_last_words(test, report))
-      finding.former_clauses = {parting_words(end)};
   }
   if (!end.exit) {
     verdict.findings.push_back(finding_of_hang(report, end));

@@ -1,6 +1,6 @@
 #include "sim/programs/runners/runner_reader.h"
 
-#include <charconv>
+#include "core/integers.h"
 
 namespace tally::sim::runners {
 
@@ -57,11 +57,7 @@ bool consume(std::string_view& text, std::string_view prefix) {
 }
 
 std::optional<uint32_t> consume_number(std::string_view& text) {
-  uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc()) return std::nullopt;
-  text.remove_prefix(static_cast<size_t>(end - text.data()));
-  return number;
+  return take_integer<uint32_t>(text);
 }
 
 uint64_t count_of(std::string_view text, std::string_view word) {

@@ -2,11 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <utility>
 #include <vector>
 
 #include "core/draw.h"
+#include "core/integers.h"
 #include "core/packed.h"
 
 namespace tally::sim {
@@ -84,8 +84,7 @@ std::optional<Call> decode_call(std::string_view request) {
     } else {
       if (at + 2 >= request.size()) return std::nullopt;
       uint8_t byte = 0;
-      const char* digits = request.data() + at + 1;
-      if (std::from_chars(digits, digits + 2, byte, 16).ptr != digits + 2) return std::nullopt;
+      if (!read_integer(request.substr(at + 1, 2), byte, 16)) return std::nullopt;
       words.back() += static_cast<char>(byte);
       at += 2;
     }

@@ -2,18 +2,12 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
-
+#include "core/integers.h"
 #include "sim/world/narrator.h"
 
 namespace tally::sim {
 
-std::optional<int64_t> RespReply::number() const {
-  int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, value);
-  return code == std::errc() && stop == end ? std::optional(value) : std::nullopt;
-}
+std::optional<int64_t> RespReply::number() const { return whole_integer<int64_t>(text); }
 
 bool RespReply::is_not_applied() const {
   return type == '-' &&

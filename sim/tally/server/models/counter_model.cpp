@@ -4,9 +4,9 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 #include <initializer_list>
 
+#include "core/integers.h"
 #include "sim/tally/server/models/redis_rules.h"
 
 namespace tally::sim {
@@ -339,8 +339,7 @@ std::vector<ModelResult> possible_results(const ModelCounters& before, std::stri
 }
 
 std::optional<int64_t> strict_integer(std::string_view word) {
-  int64_t number = 0;
-  (void)std::from_chars(word.data(), word.data() + word.size(), number);
+  const int64_t number = whole_integer<int64_t>(word).value_or(0);
   return std::to_string(number) == word ? std::optional(number) : std::nullopt;
 }
 

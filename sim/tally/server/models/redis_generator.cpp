@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/check.h"
+#include "core/text.h"
 
 namespace tally::sim {
 
@@ -116,8 +117,7 @@ void RedisGenerator::spoil(Words& words) {
   const uint64_t kind = pick(5);
   if (kind == 0) {
     for (std::string& word : words) {
-      if (word != upper_case(word)) continue;
-      for (char& c : word) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+      if (word == upper_case(word)) word = lower_case(word);
     }
   } else if (kind == 1 && count > 0) {
     words.erase(place(count));

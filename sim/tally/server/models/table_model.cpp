@@ -4,8 +4,8 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "core/integers.h"
 #include "sim/tally/server/platform/text_search.h"
 
 namespace tally::sim {
@@ -45,12 +45,7 @@ size_t size_of(const Labels& labels) {
 
 }  // namespace
 
-std::optional<int64_t> label_number(std::string_view text) {
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() ? std::optional(number)
-                                                                  : std::nullopt;
-}
+std::optional<int64_t> label_number(std::string_view text) { return whole_integer<int64_t>(text); }
 
 std::vector<uint64_t> TableModel::known_versions() const {
   std::vector<uint64_t> versions{version_};

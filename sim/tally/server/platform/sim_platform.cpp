@@ -1,9 +1,8 @@
 #include "sim/tally/server/platform/sim_platform.h"
 
-#include <charconv>
-
 #include "core/check.h"
 #include "core/draw.h"
+#include "core/integers.h"
 #include "sim/plan/streams.h"
 #include "sim/tally/server/platform/addresses.h"
 #include "sim/tally/server/platform/sim_tls.h"
@@ -189,9 +188,7 @@ std::unique_ptr<Pending> SimPlatform::resolve(const HostAndPort& name,
                                               std::function<void(Resolved)> callback) {
   const uint64_t count = ++lookup_count_;
   uint32_t id = 0;
-  const char* end = name.host.data() + name.host.size();
-  const bool is_known =
-      name.host.starts_with('n') && std::from_chars(name.host.data() + 1, end, id).ptr == end;
+  const bool is_known = name.host.starts_with('n') && read_integer(name.host.substr(1), id);
   Resolved resolved;
   if (!is_known) {
     resolved.error = "Name or service not known";

@@ -1,12 +1,12 @@
 // Finds things in what servers and tallyctl say.
 #pragma once
 
-#include <charconv>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "core/integers.h"
 #include "core/text.h"
 
 namespace tally::sim {
@@ -19,11 +19,7 @@ inline bool contains(std::string_view text, std::string_view part) {
 inline std::optional<int64_t> number_after(std::string_view text, std::string_view label) {
   const size_t at = text.find(label);
   if (at == std::string_view::npos) return std::nullopt;
-  int64_t value = 0;
-  const char* end = text.data() + text.size();
-  const bool is_valid =
-      std::from_chars(text.data() + at + label.size(), end, value).ec == std::errc();
-  return is_valid ? std::optional(value) : std::nullopt;
+  return leading_integer<int64_t>(text.substr(at + label.size()));
 }
 
 // Makes `text` printable, and leaves out the middle of a long one. Long names have their number at

@@ -1,4 +1,0 @@
-[ ! -e first ] || : >second
-: >first
-echo is up
-exec sleep 1000

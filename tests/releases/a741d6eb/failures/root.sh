@@ -1,4 +1,0 @@
-[ ! -e lock ] || echo the lock is in use
-: >lock
-echo is up
-exec sleep 1000
