@@ -1,7 +1,6 @@
-# Builds the libraries from the folders core/, storage/, sim/ and net/, their entry points
-# from lib/, and the programs from tools/. CMake finds the source files by itself, so a new file
-# needs no change here. Programs are written to bin/ in the build directory. People normally build
-# with `./dev build [PRESET]`.
+# Builds the libraries from the folders core/, storage/, sim/ and net/, and the programs from
+# tools/. CMake finds the source files by itself, so a new file needs no change here. Programs are
+# written to bin/ in the build directory. People normally build with `./dev build [PRESET]`.
 #
 # Other projects get the libraries with find_package(), FetchContent or add_subdirectory()
 # (docs/start/install.md).
@@ -98,11 +97,11 @@ target_include_directories(tally_flags INTERFACE ${PROJECT_SOURCE_DIR})
 
 # Neither a server nor a sweep spends much time in files whose paths begin like this.
 set(cold_paths
-  lib/cli/ lib/serve lib/simulator/ lib/testing/ net/admin/ net/server/config sim/checker/html/
-  sim/cli/ sim/explain/ sim/page/ sim/plan/ sim/process/ sim/programs/ sim/replay/ sim/report/
-  sim/shrink/ sim/tally/plan/ sim/tally/server/ storage/dump storage/migration/ tools/tallyctl.cpp
+  core/cli/ net/admin/ net/api/serve net/server/config sim/api/ sim/checker/html/ sim/cli/
+  sim/explain/ sim/page/ sim/plan/ sim/programs/ sim/replay/ sim/report/ sim/server/ sim/shrink/
+  sim/tally/plan/ storage/cli/ storage/dump storage/migration/ tools/tallyctl.cpp
   tools/tallyctl/backup tools/tallyctl/members tools/tallyctl/numbers tools/tallyproxy
-  tools/tallysim_run)
+  tools/tallysim_)
 # These files join no unit. Add a file if one of its private names collides with a name in a header.
 set(lone_files
   core/raft/members.cpp  # the simulator of another system links only this part of core/raft
@@ -170,11 +169,12 @@ set(common_headers algorithm charconv chrono deque filesystem fstream functional
 tally_precompile(core HEADERS ${common_headers} LIBRARIES tally_core_proto)
 tally_precompile(sim HEADERS ${common_headers} sim/world/world.h LIBRARIES tally_sim_proto)
 
-tally_library(tally_core HEADERS core SOURCES core LIBRARIES tally_core_proto)
+tally_library(tally_core HEADERS core SOURCES core EXCEPT core/cli LIBRARIES tally_core_proto)
 # Programs that include the installed headers need C++20, too.
 target_compile_features(tally_core PUBLIC cxx_std_20)
-tally_library(tally_storage HEADERS core SOURCES storage LIBRARIES tally_core)
-tally_library(tally_net HEADERS core SOURCES net LIBRARIES tally_storage tally_net_proto)
+tally_library(tally_storage HEADERS core SOURCES storage EXCEPT storage/cli LIBRARIES tally_core)
+tally_library(tally_net HEADERS core SOURCES net EXCEPT net/api
+  LIBRARIES tally_storage tally_net_proto)
 target_link_libraries(tally_net PUBLIC Threads::Threads OpenSSL::SSL
   PRIVATE prometheus-cpp::core simdjson::simdjson http_parser)
 
@@ -196,14 +196,14 @@ target_include_directories(tally_commit PUBLIC $<BUILD_INTERFACE:${GENERATED_DIR
 
 # ---- Programs -----------------------------------------------------------------------------------
 
-tally_library(tally_tools HEADERS core SOURCES lib/cli LIBRARIES tally_storage tally_commit)
+tally_library(tally_tools HEADERS core SOURCES core/cli storage/cli
+  LIBRARIES tally_storage tally_commit)
 # tally_server and tally_simulator are the programs tallyd and tallysim for any state machine.
-tally_library(tally_server HEADERS core SOURCES lib/serve.cpp lib/client.cpp
-  LIBRARIES tally_net tally_tools)
+tally_library(tally_server HEADERS core SOURCES net/api LIBRARIES tally_net tally_tools)
 include(sim/libraries.cmake)
-tally_library(tally_testing HEADERS sim SOURCES lib/testing
+tally_library(tally_testing HEADERS sim SOURCES sim/api/testing
   LIBRARIES tally_runner tally_foreign tally_calls)
-tally_library(tally_simulator HEADERS sim SOURCES lib/simulator
+tally_library(tally_simulator HEADERS sim SOURCES sim/api/simulator
   LIBRARIES tally_testing tally_commands)
 foreach(library tally_tools tally_server tally_runner tally_commands)
   target_link_libraries(${library} PRIVATE $<BUILD_INTERFACE:CLI11::CLI11>)
@@ -216,7 +216,7 @@ endfunction()
 # libtally.so has the C interface, for state machines in other languages. Programs that were not
 # built with a sanitizer cannot load a library that was.
 if(NOT TALLY_SANITIZE)
-  add_library(tally_shared SHARED lib/c_interface.cpp)
+  add_library(tally_shared SHARED tools/c/c_interface.cpp)
   target_link_libraries(tally_shared PRIVATE tally_flags tally_server tally_simulator
     tally_sim_server)
   tally_use_headers(tally_shared sim)
@@ -238,11 +238,20 @@ endfunction()
 
 tally_program(tallysim tally_simulator tally_sim_server $<TARGET_NAME_IF_EXISTS:tally_programs>)
 tally_link_hot_first(tallysim tally_checker tally_world tally_sim tally_histories)
+if(NOT TALLY_PROGRAMS)
+  target_compile_definitions(tallysim PRIVATE TALLY_WITHOUT_PROGRAMS)
+endif()
+# Two parts of tallysim, with which ./dev makes do as long as it can.
+add_executable(tallysim_counter)
+tally_link_hot_first(tallysim_counter tally_core_proto tally_core tally_storage tally_net
+  tally_checker tally_world tally_sim tally_histories)
+tally_sources(tallysim_counter HEADERS core SOURCES tools/tallysim_counter.cpp)
+tally_finish_program(tallysim_counter tally_simulator tally_sim_server)
 add_executable(tallysim_run)
 tally_link_hot_first(tallysim_run tally_core tally_storage tally_checker tally_world tally_sim)
 tally_sources(tallysim_run HEADERS sim SOURCES tools/tallysim_run.cpp)
 tally_finish_program(tallysim_run tally_runner tally_sim)
-set_target_properties(tallysim_run PROPERTIES
+set_target_properties(tallysim_run tallysim_counter PROPERTIES
   RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/libexec)
 tally_program(tallyd tally_server)
 tally_program(tallyproxy tally_net tally_tools)

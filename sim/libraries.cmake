@@ -8,7 +8,7 @@ tally_library(tally_checker HEADERS core SOURCES sim/checker/orders sim/checker/
 tally_library(tally_world HEADERS sim SOURCES sim/plan sim/world
   LIBRARIES tally_core tally_sim_proto)
 tally_library(tally_sim HEADERS sim SOURCES sim/workload sim/raft sim/tally
-  EXCEPT sim/workload/calls sim/tally/server LIBRARIES tally_world tally_checker tally_storage)
+  EXCEPT sim/workload/calls LIBRARIES tally_world tally_checker tally_storage)
 tally_library(tally_replay HEADERS sim SOURCES sim/replay sim/explain LIBRARIES tally_world)
 tally_library(tally_runner HEADERS sim SOURCES sim/cli/output sim/cli/runner sim/cli/flags
   LIBRARIES tally_replay tally_tools Threads::Threads)
@@ -31,17 +31,18 @@ foreach(library tally_histories tally_reports tally_commands)
   target_link_libraries(${library} PRIVATE simdjson::simdjson)
 endforeach()
 # The server level of the simulator is a library of its own, because only it needs net/.
-tally_library(tally_sim_server HEADERS sim SOURCES sim/tally/server
+tally_library(tally_sim_server HEADERS sim SOURCES sim/server
   LIBRARIES tally_foreign tally_calls tally_net)
-if(TALLY_LIBDW AND TALLY_LIBELF AND TALLY_ZYDIS AND TALLY_LIBARCHIVE)
-  tally_library(tally_process HEADERS sim SOURCES sim/process
+
+# ---- Real programs -------------------------------------------------------------------------------
+
+if(TALLY_PROGRAMS)
+  tally_library(tally_process HEADERS sim SOURCES sim/programs/process
     LIBRARIES tally_world tally_histories ${TALLY_LIBDW} ${TALLY_LIBELF} ${TALLY_ZYDIS}
       ${TALLY_LIBARCHIVE} OpenSSL::Crypto)
   target_link_libraries(tally_process PRIVATE simdjson::simdjson)
-  tally_library(tally_programs HEADERS sim SOURCES sim/programs
+  tally_library(tally_programs HEADERS sim SOURCES sim/programs EXCEPT sim/programs/process
     LIBRARIES tally_process tally_sim tally_calls tally_reports)
-else()
-  add_compile_definitions(TALLY_WITHOUT_PROGRAMS)
 endif()
 
 # ---- Files that are compiled into the simulator -------------------------------------------------

@@ -2,9 +2,8 @@
 # and its tests have the layer as their label. The label `unit` means that a test needs nothing but
 # the build.
 #
-# Each Python script with a name like *_test.py is a single test for ctest. Scripts run at the top
-# of the source tree, and find the programs in the directory TALLY_BIN_DIR. ./dev takes only this
-# list from ctest, and runs the tests with tools/dev/run_tests.py.
+# Each Python script with a name like *_test.py is a single test for ctest, which runs it with
+# pytest. Names begin with the label, as in core/RaftPaper.Figure8 and scripts/cli.
 include(GoogleTest)
 
 # ./dev asks for this target when it needs the list of tests, and perhaps no program.
@@ -29,7 +28,7 @@ tally_precompile(test HEADERS ${common_headers} gmock/gmock.h gtest/gtest.h rapi
   LIBRARIES tally_test_flags tally_core_proto)
 
 # Only this library has an absolute path, so that ccache can share the tests between checkouts.
-add_library(tally_test_support OBJECT property_seed.cpp surroundings.cpp)
+add_library(tally_test_support OBJECT support/property_seed.cpp support/surroundings.cpp)
 target_compile_definitions(tally_test_support PRIVATE TALLY_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 target_link_libraries(tally_test_support PUBLIC tally_flags tally_test_flags tally_commit)
 
@@ -49,6 +48,7 @@ function(tally_tests layer)
     list(APPEND labels LABELS unit)
   endif()
   gtest_discover_tests(${name}
+    TEST_PREFIX ${layer}/ NO_PRETTY_VALUES
     DISCOVERY_MODE PRE_TEST
     DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 600 ${labels})
@@ -61,13 +61,14 @@ tally_tests(storage UNIT SOURCES tests/storage HOT tally_storage tally_world
   LIBRARIES tally_storage tally_world)
 tally_tests(checker UNIT SOURCES tests/checker HOT tally_checker tally_histories
   LIBRARIES tally_histories)
-tally_tests(sim UNIT SOURCES tests/sim EXCEPT tests/sim/server tests/sim/programs HOT ${simulator}
+tally_tests(sim UNIT SOURCES tests/sim EXCEPT tests/sim/server_level HOT ${simulator}
   LIBRARIES tally_testing tally_reports)
 tally_tests(net SOURCES tests/net HOT tally_storage LIBRARIES tally_net tally_world)
 target_sources(net_tests PRIVATE core/forger.cpp)
-tally_tests(server SOURCES tests/sim/server HOT ${simulator} LIBRARIES tally_sim_server)
-if(TARGET tally_programs)
-  tally_tests(programs SOURCES tests/sim/programs HOT ${simulator}
+tally_tests(server SOURCES tests/sim/server_level HOT ${simulator}
+  LIBRARIES tally_sim_server)
+if(TALLY_PROGRAMS)
+  tally_tests(programs SOURCES tests/programs/unit HOT ${simulator}
     LIBRARIES tally_programs tally_runner tally_sim_server)
 endif()
 
@@ -97,15 +98,15 @@ tally_patched(tallysim tallysim_unrelated sim/world/world.cpp sim/unrelated.patc
 # A third one has the bug of docs/start/tutorial.md.
 tally_patched(tallysim tallysim_tutorial core/raft/election.cpp bugs/no-log-check-in-vote.patch)
 
-if(TARGET tally_process)
-  # tests/servers/full.py must find the race in this one.
+if(TALLY_PROGRAMS)
+  # tests/programs/full.py must find the race in this one.
   if(NOT TALLY_SANITIZE)
-    tally_patched(tallyd tallyd_racy net/posix/posix_disk.cpp servers/early-unlock.patch)
+    tally_patched(tallyd tallyd_racy net/posix/posix_disk.cpp programs/early-unlock.patch)
   endif()
-  add_executable(run_simulated process/run_simulated.cpp)
+  add_executable(run_simulated programs/process/run_simulated.cpp)
   target_link_libraries(run_simulated PRIVATE tally_flags tally_process)
   target_compile_options(run_simulated PRIVATE -O0)
-  add_executable(static_probe process/static_probe.cpp)
+  add_executable(static_probe programs/process/static_probe.cpp)
   target_link_libraries(static_probe PRIVATE tally_flags)
   set_target_properties(static_probe PROPERTIES COMPILE_OPTIONS "" LINK_OPTIONS -static)
   set_target_properties(run_simulated static_probe PROPERTIES
@@ -131,16 +132,27 @@ endif()
 add_executable(slow_disk cluster/slow_disk.cpp)
 target_link_libraries(slow_disk PRIVATE tally_flags)
 
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 if(TALLY_SANITIZE)
   list(APPEND test_environment TALLY_SANITIZE=${TALLY_SANITIZE})
 endif()
 file(GLOB_RECURSE scripts CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.py)
+if(NOT TALLY_PROGRAMS)
+  list(FILTER scripts EXCLUDE REGEX "^programs/")
+endif()
+# Debian's own Python sees Debian's pytest.
+set(python /usr/bin/python3)
+if(DEFINED ENV{TALLY_PYTHON})
+  set(python $ENV{TALLY_PYTHON})
+endif()
 foreach(script IN LISTS scripts)
-  string(REGEX REPLACE "^(.*/)?(.*)_test\\.py$" "\\2" name ${script})
-  set(command ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+  string(REGEX REPLACE "^(.*/)?(.*)_test\\.py$" "scripts/\\2" name ${script})
+  set(command ${python} -B -m pytest ${CMAKE_CURRENT_SOURCE_DIR}/${script})
+  # Tests that mostly wait save time if several processes share them.
+  file(STRINGS ${script} processes REGEX "^PROCESSES = [0-9]+$")
+  list(TRANSFORM processes REPLACE "PROCESSES = " "--numprocesses=")
+  list(APPEND command ${processes})
   # ctest starts the tests with the highest COST first, so that no long one is left for the end.
-  if(script MATCHES "^cluster/" OR name STREQUAL releases)
+  if(script MATCHES "^cluster/" OR name STREQUAL scripts/releases)
     set(schedule COST 2000 RESOURCE_LOCK cluster)
   else()
     set(schedule COST 1000)

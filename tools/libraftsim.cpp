@@ -7,7 +7,7 @@
 #include <memory_resource>
 
 #include "core/check.h"
-#include "lib/simulate.h"
+#include "sim/api/simulate.h"
 #include "tools/libraft/messages.h"
 #include "tools/libraft/node.h"
 

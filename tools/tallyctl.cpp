@@ -25,15 +25,14 @@
 #include <variant>
 #include <vector>
 
+#include "core/cli/command_line.h"
+#include "core/cli/terminal.h"
 #include "core/counter/change.h"
 #include "core/counter/operations.h"
 #include "core/json.h"
 #include "core/records/request.h"
 #include "core/text.h"
 #include "core/user_text.h"
-#include "lib/cli/command_line.h"
-#include "lib/cli/dump_paths.h"
-#include "lib/cli/terminal.h"
 #include "net/admin/admin.h"
 #include "net/admin/cluster.h"
 #include "net/admin/health.h"
@@ -42,6 +41,7 @@
 #include "net/admin/unsafe_recover.h"
 #include "net/identity/node_file.h"
 #include "net/posix/posix_platform.h"
+#include "storage/cli/dump_paths.h"
 #include "tools/tallyctl/backup.h"
 #include "tools/tallyctl/bench.h"
 #include "tools/tallyctl/counters.h"

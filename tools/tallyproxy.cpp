@@ -33,8 +33,8 @@
 #include <string_view>
 #include <vector>
 
+#include "core/cli/command_line.h"
 #include "core/integers.h"
-#include "lib/cli/command_line.h"
 #include "net/posix/loop.h"
 #include "net/posix/posix_socket.h"
 

@@ -1,7 +1,7 @@
-// tallysim: the simulator for Tally clusters that replicate counters. See lib/simulate.h.
+// tallysim: the simulator for Tally clusters that replicate counters. See sim/api/simulate.h.
 #include "sim/cli/program.h"
 #include "sim/programs/open_cluster.h"
-#include "sim/tally/server/server_level.h"
+#include "sim/server/server_level.h"
 
 int main(int argc, char** argv) {
   tally::sim::enable_server_level();

@@ -7,7 +7,7 @@
 //
 // To support another protocol, write a class that implements this interface, and start it
 // the way FrontEnds::start_records() does. Its port also needs an option in
-// net/server/config.cpp, and a share of the file descriptors in lib/serve.cpp.
+// net/server/config.cpp, and a share of the file descriptors in net/api/serve.cpp.
 //
 // Tally's own protocol has no front end, because the class Transport (net/tcp/transport.h) serves
 // its clients and the connections to the other nodes on the same port.

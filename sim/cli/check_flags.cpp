@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
+#include "core/cli/allowance.h"
 #include "core/integers.h"
 #include "sim/checker/jepsen.h"
-#include "sim/process/allowance.h"
 
 namespace tally::tools {
 namespace {

@@ -1,4 +1,4 @@
-// The command line of a simulator, for any Subject. The functions of lib/simulate.h call it.
+// The command line of a simulator, for any Subject. The functions of sim/api/simulate.h call it.
 #pragma once
 
 #include <cstddef>

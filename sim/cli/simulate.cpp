@@ -11,9 +11,10 @@
 #include <string>
 #include <vector>
 
+#include "core/cli/allowance.h"
+#include "core/cli/command_line.h"
 #include "core/text.h"
 #include "core/user_text.h"
-#include "lib/cli/command_line.h"
 #include "sim/cli/check_flags.h"
 #include "sim/cli/commands/check.h"
 #include "sim/cli/commands/debug.h"
@@ -33,7 +34,6 @@
 #include "sim/cli/sweep/sweep_page.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/plan.h"
-#include "sim/process/allowance.h"
 
 namespace tally::tools {
 namespace {

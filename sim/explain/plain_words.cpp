@@ -44,7 +44,7 @@ constexpr PlainWords kFaultWords[] = {
     {"messages", "message filter"},
     {"cut_file", "truncated file"},
     {"idle", "idle clients"},
-    {"ask", "aimed request"},
+    {"ask", "request to one node"},
     {"delay_threads", "thread delay"},
     {"busy", "busy computer"},
     {"slow_loopback", "slow loopback"},

@@ -1,5 +1,5 @@
 // A run is simulated at one of three levels. The node level runs the class Node over simulated
-// messages. The server level runs all of tallyd over simulated sockets (sim/tally/server). The Raft
+// messages. The server level runs all of tallyd over simulated sockets (sim/server). The Raft
 // level runs the class Raft alone, against an adversary (sim/tally/adversary).
 #pragma once
 

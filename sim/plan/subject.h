@@ -46,7 +46,8 @@ struct Requests {
   std::function<std::string(const std::string& request)> error = {};
 };
 
-// Lets a process that runs real programs fork. sim/process/machine.h explains the functions.
+// Lets a process that runs real programs fork. sim/programs/process/machine.h explains the
+// functions.
 struct ProgramForks {
   int (*with_programs)(std::string& problem) = nullptr;
   int (*without_programs)() = nullptr;

@@ -2,10 +2,10 @@
 
 #include <memory>
 
-#include "sim/process/debugger/debugger.h"
 #include "sim/programs/config/cluster_file.h"
 #include "sim/programs/config/containers.h"
 #include "sim/programs/config/templates.h"
+#include "sim/programs/process/debugger/debugger.h"
 #include "sim/programs/process_cluster.h"
 #include "sim/programs/search/program_planner.h"
 #include "sim/programs/search/shrink_programs.h"

@@ -5,7 +5,7 @@
 //     std::string query(uint64_t) { return "is it on?"; }
 //     const SimpleWorkload workload = {.command = command, .query = query};
 //
-// lib/simulate.h makes a complete program out of a state machine and a SimpleWorkload.
+// sim/api/simulate.h makes a complete program out of a state machine and a SimpleWorkload.
 #pragma once
 
 #include <cstdint>

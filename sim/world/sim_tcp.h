@@ -15,7 +15,7 @@
 // - Level-triggered and edge-triggered readiness (TcpPoller).
 //
 // A send() is one or two segments, whatever its size, and there is no congestion control.
-// tests/sim/server/socket_conformance_test.cpp compares it with real sockets.
+// tests/sim/server_level/socket_conformance_test.cpp compares it with real sockets.
 //
 // Machines have the numbers of SimNetwork::endpoint_number(): first the hosts, then the clients.
 #pragma once

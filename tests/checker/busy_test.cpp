@@ -9,7 +9,7 @@
 
 #include "sim/checker/calls.h"
 #include "tests/checker/oracle.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

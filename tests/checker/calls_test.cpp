@@ -15,7 +15,7 @@
 
 #include "sim/checker/check_text.h"
 #include "tests/checker/oracle.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

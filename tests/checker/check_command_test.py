@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the command `tallysim check` as a user would run it: its verdicts and exit codes, its
 output, the inputs that it refuses, and its speed.
 
@@ -19,9 +18,8 @@ import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
-from servers.wrapping import unwrapped  # noqa: E402
-import testing  # noqa: E402
+from servers.wrapping import unwrapped
+import testing
 
 TALLYSIM = testing.BIN / "tallysim"
 
@@ -518,7 +516,3 @@ class Picture(unittest.TestCase):
         result = run(FINE, "--html", "no/such/page.html")
         self.assertEqual(result.returncode, 3)
         self.assertIn("--html no/such/page.html: cannot be written", result.stderr)
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests `tallysim check` with Jepsen's formats, and with files as people save them."""
 
 import gzip
@@ -11,9 +10,8 @@ import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
-from servers.wrapping import unwrapped  # noqa: E402
-import testing  # noqa: E402
+from servers.wrapping import unwrapped
+import testing
 
 TALLYSIM = testing.BIN / "tallysim"
 
@@ -371,7 +369,3 @@ class FormsOfElle(unittest.TestCase):
                         done = check(content, "--model", "list-append", "--isolation", level)
                         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
                         self.assertIn(text, done.stdout + done.stderr)
-
-
-if __name__ == "__main__":
-    testing.main()

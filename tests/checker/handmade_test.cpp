@@ -13,7 +13,7 @@
 
 #include "sim/checker/checker.h"
 #include "tests/checker/oracle.h"
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 namespace tally::sim {
 namespace {

@@ -10,13 +10,13 @@
 #include <string>
 #include <vector>
 
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 #define LLVMFuzzerTestOneInput fuzz_history
 #include "tests/fuzz/history.cpp"  // NOLINT(bugprone-suspicious-include)
 #undef LLVMFuzzerTestOneInput
 #include "tests/checker/oracle.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {
@@ -49,7 +49,7 @@ std::string did(std::string_view f, std::string_view value) { return op(f, value
 std::string saw(std::string_view value) { return op("read", "nil", "ok", value); }
 
 std::string sample(const std::string& name) {
-  std::ifstream in(source_path("tests/fuzz/history/") + name, std::ios::binary);
+  std::ifstream in(source_path("tests/data/fuzz/history/") + name, std::ios::binary);
   return {std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};
 }
 

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "tests/checker/oracle.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that a large job gets progress or a quick refusal, and never a false violation or an abort.
 """
 
@@ -12,7 +11,6 @@ import sys
 import tempfile
 import unittest
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 import testing  # noqa: E402
 from testing import BIN, TOP  # noqa: E402
 
@@ -91,7 +89,3 @@ class Costs(unittest.TestCase):
         for name, large, is_good in (("a", Cost(15, 1), True), ("a", Cost(16, 1), False),
                                      ("a", Cost(1, 16), False), (RESTARTS, Cost(16, 1), True)):
             self.assertEqual(commands_bench.line_of(name, "", Cost(1, 1), large)[1], is_good)
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests `tallyctl backup` and `tallyd --bootstrap --restore`."""
 
 import contextlib
@@ -13,6 +12,7 @@ from identity_test import FAST, identity_of, last_words, unstarted, wipe
 from tls_test import certificates
 import testing
 
+PROCESSES = 2
 BIN = testing.BIN
 GROUPS = (*FAST, "--groups", "counter=counters,metadata=records")
 # NODE and a snapshot fit into this limit.
@@ -280,7 +280,3 @@ def test_a_failed_backup_keeps_the_previous_file():
         cluster.kill(2)
         cluster.ctl("--timeout-ms", "500", "backup", str(folder / "a"), code=3)
         expect((folder / "a").read_bytes() == before and len(os.listdir(folder)) == 1, "the file")
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests how `./dev bench` computes its table (medians, ratios within a round, verdicts), and which
 results of an overload make it fail.
 """
@@ -7,7 +6,6 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from bench_loads import Figures  # noqa: E402
 from bench_overload import Crowd, Overload  # noqa: E402
 from bench_table import COLUMNS, Goal, table  # noqa: E402
@@ -105,7 +103,3 @@ def test_the_table():
     lines, compared, verdicts = line({OURS: runs(1)}, ">=", 2)
     expect((len(lines), compared[1], verdicts[1]), (2, "", ""), "nothing to compare with")
     expect(all(name in lines[0] for name in COLUMNS), True, "columns")
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the statistics of `./dev bench against COMMIT`."""
 
 import pathlib
@@ -7,7 +6,6 @@ import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 from compare_bench import median_interval  # noqa: E402
 import testing  # noqa: E402
 
@@ -31,7 +29,3 @@ class MedianInterval(unittest.TestCase):
 
     def test_a_single_value_gives_an_interval_of_zero_width(self):
         self.assertEqual(median_interval([2.0]), (2.0, 2.0, 2.0))
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests counters with lifetimes on a real cluster: against redis-server, with a rate limiter, and
 through the death of a leader.
 
@@ -269,7 +268,3 @@ def test_tallyctl_sets_shows_and_removes_lifetimes():
         (cluster.home / "list").write_text(lines)
         cluster.ctl("counters", "--file", str(cluster.home / "list"), "--remove", "--yes")
         expect(cluster.ctl("counters", "w:").stdout == "", "all are removed")
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that a cluster is founded only when all its first members have met, and are empty."""
 
 import time
@@ -110,7 +109,3 @@ def test_a_first_member_with_join_answers_no_read_and_is_told_what_to_do():
         wipe(cluster, 3)
         cluster.start(3)
         expect(cluster.ctl("--timeout-ms", "30000", "inc", "hits").stdout == "1\n", "founded")
-
-
-if __name__ == "__main__":
-    testing.main()

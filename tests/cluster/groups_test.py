@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests real nodes that host several groups."""
 
 import collections
@@ -12,6 +11,7 @@ import urllib.request
 from cluster import Cluster, expect, free_ports, wait_for
 import testing
 
+PROCESSES = 2
 BIN = testing.BIN
 FLAGS = ("--election-timeout-ms", "500", "--heartbeat-ms", "50", "--segment-bytes", "65536")
 
@@ -233,7 +233,3 @@ def test_a_running_cluster_gets_a_second_group():
         cluster.start(1)
         cluster.wait_value("counter", 1, 5)
         cluster.assert_running()
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

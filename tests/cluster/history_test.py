@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that copying, growing and recovering a cluster give it no second history."""
 
 import shutil
@@ -7,6 +6,8 @@ import time
 from cluster import Cluster, expect, wait_for
 from identity_test import BIN, FAST, identity_of, last_words, wipe
 import testing
+
+PROCESSES = 2
 
 
 def through(cluster, *nodes):
@@ -248,7 +249,3 @@ def test_a_node_file_from_before_a_recovery_is_refused():
             file.write_bytes(old)
             cluster.start(1)
             expect("from before the last" in last_words(cluster, 1), cluster.log(1))
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

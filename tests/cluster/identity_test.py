@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that clients, nodes and operators tell two clusters with the same name apart, and that a
 node says what is true of it.
 """
@@ -16,6 +15,7 @@ from cluster import Cluster, TooSlow, expect, wait_for
 from tls_test import certificates
 import testing
 
+PROCESSES = 2
 BIN = testing.BIN
 FAST = ("--election-timeout-ms", "500", "--heartbeat-ms", "50", "--segment-bytes", "65536")
 
@@ -269,7 +269,3 @@ def test_clients_that_close_their_sessions_are_not_refused():
             cluster.ctl("--group", "hosts", "put", "hosts", f"web-{number}", "env=prod")
             wait_for(lambda: cluster.status("--group", "hosts")[0]["sessions"] == 0, "its end")
         expect(cluster.metric("tally_sessions_refused_total") == 0, "a client was refused")
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests real nodes behind a switch port that passes heartbeats, but no large packets."""
 
 import contextlib
@@ -12,6 +11,7 @@ import urllib.request
 from cluster import Cluster, SMALL_FILES, expect, wait_for
 import testing
 
+PROCESSES = 3
 MTU = 1400
 
 
@@ -164,7 +164,3 @@ def test_entries_that_heartbeats_overtake_are_not_sent_again():
         cluster.send_large_write(leader)
         wait_for(lambda: cluster.ctl("get", f"{0:0200}").stdout == "1\n", "the write is committed")
         expect(cluster.probe_count(leader) == probes_before, "no entry was taken for lost")
-
-
-if __name__ == "__main__":
-    testing.main(processes=3)

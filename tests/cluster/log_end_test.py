@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Damages the end of the logs of real nodes. No acknowledged increment may be lost unnoticed."""
 
 import json
@@ -8,6 +7,7 @@ import re
 from cluster import Cluster, expect, wait_for
 import testing
 
+ON_DISK = True
 BIN = testing.BIN
 FLAGS = ("--election-timeout-ms", "300", "--heartbeat-ms", "30", "--segment-bytes", "262144")
 BLOCK = 4096
@@ -171,7 +171,3 @@ def test_unsafe_recover_keeps_the_beginning_if_all_logs_are_damaged():
 def test_unsafe_recover_revives_a_damaged_single_node():
     with Cluster(BIN, nodes=1, flags=FLAGS) as cluster:
         check_forced_recovery(cluster)
-
-
-if __name__ == "__main__":
-    testing.main(on_disk=True)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Takes files from real nodes, hides them behind errors, or leaves no inode for new ones."""
 
 import contextlib
@@ -12,6 +11,7 @@ from cluster import Cluster, expect, wait_for
 from log_end_test import BIN, status_of
 import testing
 
+ON_DISK = True
 FLAGS = ("--segment-bytes", "64KiB", "--confirm-syncs")
 
 
@@ -245,7 +245,3 @@ def test_status_names_the_way_out_for_two_forgotten_votes():
         cluster.join(5)
         cluster.ctl("members", "add", f"5={cluster.address(5)}")
         wait_for(lambda: "so 2 more may fail" in cluster.ctl("status").stdout, "all are back")
-
-
-if __name__ == "__main__":
-    testing.main(on_disk=True)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the dashboard for Grafana and the alert rules for Prometheus: they may use only metrics
 that tallyd really serves.
 
@@ -68,7 +67,3 @@ def test_the_dashboard_and_the_alerts_use_metrics_that_exist():
             expect(name in served, f"{file} uses {name}, which tallyd does not serve")
             expect(not labels or any(labels.items() <= each.items() for each in served[name]),
                    f"{file} uses {name} with {labels}, but there is no such time series")
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What a node and tallyctl tell the operator is true: about addresses, options and limits."""
 
 import contextlib
@@ -14,6 +13,7 @@ from system_test import ask, exit_code, on_an_odd_system
 import testing
 from tls_test import certificates
 
+PROCESSES = 2
 BIN = testing.BIN
 
 
@@ -197,7 +197,3 @@ def test_the_text_of_a_client_stays_one_value_in_the_log():
         cluster.wait_leader()
         ask(cluster.redis_ports[1], """AUTH 'a" address="b' wrong""")
         wait_for(lambda: r'user="a\" address=\"b"' in cluster.log(1), "the line")
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests what the clients of the Redis and HTTP ports see when nodes stop, stall, fail over, or
 reach a limit.
 """
@@ -277,7 +276,3 @@ def test_conditional_writes_lose_no_update():
         list(pool.map(add, cluster.ids))
         answer = cluster.ask(1, "GET", "t/records/x")[1]
         expect(answer["records"][0]["labels"] == {"n": "30"}, answer)
-
-
-if __name__ == "__main__":
-    testing.main()

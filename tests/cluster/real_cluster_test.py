@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the programs tallyd, tallyctl and tallyproxy as users run them, in real clusters on this
 computer.
 
@@ -30,6 +29,7 @@ from cluster import (FAST, SHORT_TIMEOUTS, SMALL_FILES, Cluster, Failure, TooSlo
 from native_client import checksum
 import testing
 
+PROCESSES = 2
 BIN = testing.BIN
 # Options for tests that need the same leader throughout. With the short election timeout of FAST, a
 # busy computer or a slow disk could cause an election at any time.
@@ -2017,7 +2017,3 @@ def test_admin_commands_report_their_outcome():
         while "silent" not in cluster.ctl("status").stdout:
             expect(time.monotonic() < until, "a leader does not miss a dead follower")
             time.sleep(0.2)
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

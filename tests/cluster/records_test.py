@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests labelled records with real nodes: over HTTP, and with tallyctl."""
 
 import json
@@ -190,7 +189,3 @@ def test_tallyctl_puts_merges_selects_and_deletes_records():
         cluster.ctl(*flags, "delete", "hosts", "web-1")
         answer = json.loads(cluster.ctl(*flags, "--json", "select", "hosts").stdout)
         expect([record["id"] for record in answer["records"]] == ["web-2"], answer)
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests a real cluster with Redis clients: redis-cli, redis-benchmark, five client libraries, and
 invalid data that no library would send.
 
@@ -655,7 +654,3 @@ def test_many_connections_and_slow_readers():
         if failures:
             raise TooSlow("; ".join(failures))
         tally.cluster.assert_running()
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that all nodes name the same master, that ioredis, node-redis and redis-py follow it, and
 that their increments count exactly once meanwhile.
 """
@@ -236,7 +235,3 @@ def test_a_node_that_serves_another_group_is_not_named():
         wait_for(lambda: {master_at(cluster, 2), master_at(cluster, 3)} in right, "one master")
         wait_for(lambda: "'counter' on node 1" in cluster.ctl("status", code=None).stderr, "status")
         expect(cluster.ctl("status", code=None).returncode != 0, "status fails")
-
-
-if __name__ == "__main__":
-    testing.main()

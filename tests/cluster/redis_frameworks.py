@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests the Redis port with django-redis, Rails' cache, HAProxy and go-redis. `./dev check --full`
 installs them, and runs this script.
 """
@@ -83,7 +82,3 @@ def test_go_redis_follows_the_master_and_counts_once():
                 end(leader)
                 wait_for_progress()
             cluster.start(leader)
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that planned changes of the master count exactly, and that no bad address stays named."""
 
 import contextlib
@@ -274,7 +273,3 @@ def test_an_address_of_another_node_is_not_named():
         wait_for(lambda: cluster.leader() == 1 and named_port(cluster) == cluster.redis_ports[3],
                  "node 3 is named")
         wait_for(lambda: "leads to another node" in cluster.ctl("status", code=None).stderr, "why")
-
-
-if __name__ == "__main__":
-    testing.main()

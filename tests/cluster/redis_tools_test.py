@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests what limiters and tools need of the Redis port: SCAN, INFO, pipelined transactions, and
 refusals that the operator can see.
 """
@@ -111,7 +110,3 @@ def test_refusals_are_counted_and_logged_and_a_deletion_makes_room():
             for old, new in itertools.pairwise(["warm", *range(40)]):
                 replies = [client.ask(f"DEL {old}"), client.ask(f"INCR {new}")]
                 expect(replies == [b":1\r\n"] * 2, replies)
-
-
-if __name__ == "__main__":
-    testing.main()

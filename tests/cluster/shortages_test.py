@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Nothing stops the event loop: neither failing system calls, nor a terminal, nor heavy work."""
 
 import concurrent.futures
@@ -17,6 +16,7 @@ from cluster import FAST, Cluster, expect, expect_within, free_ports, wait_for
 from system_test import ask, exit_code, on_an_odd_system
 import testing
 
+PROCESSES = 2
 BIN = testing.BIN
 
 
@@ -145,7 +145,3 @@ def test_selectors_leave_time_for_another_group():
                     client.recv(999)
                 return re.search(rf"{words} \d+ took \d+ ms", cluster.log(1))
             wait_for(is_logged, words)
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

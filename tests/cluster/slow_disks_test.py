@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests real nodes with default options on slow disks."""
 
 import contextlib
@@ -9,6 +8,8 @@ from cluster import Cluster, expect, expect_within, wait_for
 from slow_disks import MIB, NAMES, SlowDisks, offer
 import testing
 
+PROCESSES = 3
+ON_DISK = True
 BIN = testing.BIN
 
 
@@ -59,7 +60,3 @@ def test_overload_causes_no_election_and_no_unknown():
         expect(counted == served.outcomes["ok"], f"the counters have {counted}")
         # The disks also fill the next file of the log.
         expect_within(4 * counted * len(NAMES[0]) / (4 * MIB), served.seconds, "these increments")
-
-
-if __name__ == "__main__":
-    testing.main(processes=3, on_disk=True)

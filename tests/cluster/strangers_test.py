@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Attacks a real cluster from outside. The attackers can reach the nodes' ports, but know no
 secrets. During the attack, the cluster must serve all other clients, and `tallyctl status` must
 always get an answer.
@@ -579,7 +578,3 @@ def test_counter_removal_is_safe_during_increments():
         print(f"   {len(applied)} increments, {resets} removals of the busy counter")
         for before, value in zip(applied, applied[1:]):
             expect(value in (before + 1, 1), f"{value} follows {before}")
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests real nodes on an operating system that behaves oddly: deleted files, a frozen or full file
 system, strange answers from DNS, IPv6, an old kernel. Also tests what a service manager hears.
 """
@@ -16,6 +15,8 @@ import time
 from cluster import FAST, SHORT_TIMEOUTS, Cluster, expect, expect_within, wait_for
 import testing
 
+PROCESSES = 2
+ON_DISK = True
 BIN = testing.BIN
 
 
@@ -261,7 +262,3 @@ def test_a_node_touches_only_its_own_files():
             cluster.wait_leader()
             expect(cluster.ctl("inc", "hits").stdout == "2\n", "the node has its data")
             (data / "lost+found").rmdir()
-
-
-if __name__ == "__main__":
-    testing.main(processes=2, on_disk=True)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests TLS in real clusters: a running cluster can change to TLS, and invalid certificates are
 refused.
 """
@@ -494,7 +493,3 @@ def test_a_public_port_requires_tls_or_the_insecure_flag():
                 log = node.communicate()[1]
                 expect(("insecure" in log) == is_insecure, f"{flags}: {log}")
                 expect(("insecure" in told[0]) == is_insecure, f"{flags}: {told}")
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests that tallyctl tells the truth about a cluster in trouble, and leaves a way out."""
 
 import json
@@ -13,6 +12,7 @@ from log_end_test import flip_a_bit, overwrite
 from tls_test import certificates
 import testing
 
+PROCESSES = 2
 GROUPS = (*FAST, "--groups", "counter,hosts=records")
 NOBODY = 65534
 
@@ -339,7 +339,3 @@ def test_status_says_how_many_more_nodes_may_fail_and_what_to_do():
         cluster.kill(3)
         says("and node 3 cannot take part, so no more may fail")
         says("node 3: start it again, or check its computer and the network. If it is lost")
-
-
-if __name__ == "__main__":
-    testing.main(processes=2)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Tests `tallyctl watch` with a real cluster, in a terminal and in a pipe."""
 
 import fcntl
@@ -113,7 +112,3 @@ def test_watch_fails_with_a_reason_if_all_nodes_refuse_it():
         cluster.wait_leader()
         refused = cluster.ctl("--cluster", "other", "watch", code=2)
         expect("no node accepts this client" in refused.stderr, refused.stderr)
-
-
-if __name__ == "__main__":
-    testing.main()

@@ -11,7 +11,7 @@
 #include "core/wire/wire.pb.h"
 #include "tests/core/codec_frames.h"
 #include "tests/core/counter_state.h"
-#include "tests/readme_example.h"
+#include "tests/support/readme_example.h"
 
 namespace tally {
 namespace {

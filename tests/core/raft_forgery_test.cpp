@@ -7,7 +7,7 @@
 #include "core/draw.h"
 #include "tests/core/forger.h"
 #include "tests/core/raft_harness.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "tests/core/raft_harness.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally {
 namespace {

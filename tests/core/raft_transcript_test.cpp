@@ -31,7 +31,7 @@
 #include <vector>
 
 #include "tests/core/raft_harness.h"
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 namespace tally {
 namespace {

@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
-#include "tests/readme_example.h"
+#include "tests/support/readme_example.h"
 
 namespace tally {
 namespace {

@@ -9,7 +9,7 @@
 #include <string>
 #include <thread>
 
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 namespace tally {
 

@@ -9,7 +9,7 @@
 #include <iterator>
 #include <string>
 
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 #define LLVMFuzzerTestOneInput fuzz_frame
 #include "tests/fuzz/frame.cpp"
@@ -28,7 +28,7 @@
 #undef LLVMFuzzerTestOneInput
 
 #include "core/draw.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally {
 namespace {
@@ -38,7 +38,8 @@ namespace {
 int run_corpus(const std::string& what, int (*fuzz)(const uint8_t*, size_t),
                uint64_t stretched_count = 0) {
   int count = 0;
-  for (const auto& file : std::filesystem::directory_iterator(source_path("tests/fuzz/") + what)) {
+  for (const auto& file :
+       std::filesystem::directory_iterator(source_path("tests/data/fuzz/") + what)) {
     SCOPED_TRACE(file.path());
     std::ifstream in(file.path(), std::ios::binary);
     const std::string bytes{std::istreambuf_iterator<char>(in), std::istreambuf_iterator<char>()};

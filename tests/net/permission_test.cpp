@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "net/redis/command_table.h"
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 namespace tally {
 namespace {

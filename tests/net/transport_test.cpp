@@ -19,9 +19,9 @@
 #include "net/posix/posix_platform.h"
 #include "net/tcp/client_network.h"
 #include "net/tls/openssl_credentials.h"
-#include "tests/effort.h"
 #include "tests/net/certificates.h"
 #include "tests/net/test_node_file.h"
+#include "tests/support/effort.h"
 
 namespace tally {
 namespace {

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Builds the examples of the last release against today's library, and runs them."""
 
 import json
@@ -62,7 +61,3 @@ def test_examples_build_and_run():
         check_simulator(*python, "simulate")
         check_lock_server([home / "locks/lockd"], home / "data", home / "locks/lockctl")
         check_lock_server([*python, "serve"], home / "python-data")
-
-
-if __name__ == "__main__":
-    testing.main()

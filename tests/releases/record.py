@@ -4,7 +4,9 @@
     tests/releases/record.py COMMIT PROGRAMS SOURCE
 
 PROGRAMS is the folder with the release's tallyd, tallyctl and tallysim, and SOURCE its source tree.
-The files go to tests/releases/COMMIT, where releases_test.py finds them. Never edit them.
+The files go to tests/data/releases/COMMIT, where releases_test.py finds them. Never edit them.
+Of the release before, keep only what users store: delete its examples, servers, failures, projects
+and sweeps.
 """
 
 import argparse
@@ -17,7 +19,7 @@ import subprocess
 import tarfile
 import tempfile
 
-from release import HERE, RecordedCluster, all_flags, expect, net_frame, run, simulator_json_keys
+from release import RECORDINGS, RecordedCluster, all_flags, expect, net_frame, run, simulator_json_keys
 from record_failures import record_failures
 from record_projects import record_projects
 
@@ -116,7 +118,7 @@ admits: "the healed nodes do not agree"
 """,
 }
 # Sweeps whose shards are stored, with the exit code of their merge. The cluster file is that of
-# tests/servers/forgetful, whose server has assertions.
+# tests/programs/forgetful, whose server has assertions.
 SWEEPS = {
     "assertions": ("--cluster forgetful/cluster.txtpb --seeds 1..12", 1),
     "hangs": ("--level node --set event_count_max=1000 --seeds 1..4", 1),
@@ -262,7 +264,7 @@ def record_cluster_files(programs, home, files):
 
 def record_sweeps(programs, source, home):
     """Stores the shards of each sweep, and the results and the JUnit report of their merge."""
-    shutil.copytree(source / "tests/servers/forgetful", home / "forgetful")
+    shutil.copytree(source / "tests/programs/forgetful", home / "forgetful")
     for name, (arguments, code) in SWEEPS.items():
         for shard in "1/2", "2/2":
             run(programs / "tallysim", "sweep", *arguments.split(), "--shard", shard, "--out", name,
@@ -311,7 +313,7 @@ def main():
     parser.add_argument("programs", type=pathlib.Path)
     parser.add_argument("source", type=pathlib.Path)
     arguments = parser.parse_args()
-    folder = HERE / arguments.commit
+    folder = RECORDINGS / arguments.commit
     expect(not folder.exists(), f"{folder} exists: a release is recorded only once")
     folder.mkdir()
     flags = all_flags(arguments.programs)

@@ -15,7 +15,7 @@ import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "cluster"))
-sys.path.append(str(HERE.parent / "servers"))
+sys.path.append(str(HERE.parent / "programs"))
 import images  # noqa: E402
 from cluster import Cluster, expect, wait_for  # noqa: E402
 
@@ -23,6 +23,7 @@ from cluster import Cluster, expect, wait_for  # noqa: E402
 # was written. Whoever binds this port may use the forty ports after it.
 FIRST_PORT = 9700
 NET_HEADER_BYTES = 24
+RECORDINGS = HERE.parent / "data/releases"
 KEYS_ARE_DATA = (".seen", ".coincided", ".excused", ".remarks", ".activity.refused",
                  ".activity.sent_bytes")
 RUNS_PROGRAMS = platform.machine() == "x86_64"
@@ -30,12 +31,12 @@ RUNS_PROGRAMS = platform.machine() == "x86_64"
 
 def releases():
     """Returns the folders of all recorded releases."""
-    return sorted(path.parent for path in HERE.glob("*/release.json"))
+    return sorted(path.parent for path in RECORDINGS.glob("*/release.json"))
 
 
 def last_release():
     """Only this one keeps the recordings of programs. The others keep what users have stored."""
-    (examples,) = HERE.glob("*/examples.tar.xz")
+    (examples,) = RECORDINGS.glob("*/examples.tar.xz")
     return examples.parent
 
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Keeps the two promises to users, with what record.py has recorded: what they have stored with
 any release opens, whole, and what they have written against the last one keeps working.
 """
@@ -393,7 +392,3 @@ def test_histories_are_checked():
         result = json.loads(run(BINARIES / "tallysim", "check", release / "history.jsonl",
                                 "--json").stdout)
         expect((result["verdict"], result["ops"]) == ("ok", 40), f"{release.name}: {result}")
-
-
-if __name__ == "__main__":
-    testing.main()

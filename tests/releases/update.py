@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Updates a real cluster from an earlier release to today's programs, one node at a time and under
 load. `./dev check --full` builds that release, and runs this script.
 
@@ -214,7 +213,3 @@ def test_the_old_tallyctl_administers_todays_nodes():
         expect([member["id"] for member in members] == [1, 2, 4], f"the members are {members}")
         old("counters", "hits", "--remove", "--yes")
         expect(old("get", "hits") == "0", "counters --remove")
-
-
-if __name__ == "__main__":
-    testing.main()

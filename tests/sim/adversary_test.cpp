@@ -18,8 +18,8 @@
 #include "sim/tally/adversary/draw_moves.h"
 #include "sim/tally/tally_subject.h"
 #include "sim/workload/workload.h"
-#include "tests/effort.h"
-#include "tests/surroundings.h"
+#include "tests/support/effort.h"
+#include "tests/support/surroundings.h"
 
 namespace tally::sim {
 

@@ -9,7 +9,7 @@
 #include "sim/plan/declared.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

@@ -10,7 +10,7 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/world.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

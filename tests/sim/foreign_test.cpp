@@ -1,5 +1,5 @@
 // Tests that the simulator can run replicated systems other than this project's Raft library. These
-// tests use fake nodes. For a test with a working counter service, see tests/library_test.py.
+// tests use fake nodes. For a test with a working counter service, see tests/tools/library_test.py.
 #include <gmock/gmock.h>
 
 #include <functional>

@@ -12,8 +12,8 @@
 #include <utility>
 #include <vector>
 
-#include "lib/testing_gtest.h"
-#include "lib/testing_rapidcheck.h"
+#include "sim/api/testing_gtest.h"
+#include "sim/api/testing_rapidcheck.h"
 #include "sim/foreign/journal.h"
 #include "sim/replay/scenario.h"
 #include "sim/workload/string_map.h"

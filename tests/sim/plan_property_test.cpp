@@ -9,7 +9,7 @@
 
 #include <set>
 
-#include "lib/testing_rapidcheck.h"
+#include "sim/api/testing_rapidcheck.h"
 #include "sim/replay/scenario.h"
 
 namespace tally::sim {

@@ -19,8 +19,8 @@
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
 #include "sim/replay/corrections.h"
-#include "tests/effort.h"
-#include "tests/surroundings.h"
+#include "tests/support/effort.h"
+#include "tests/support/surroundings.h"
 
 namespace tally::sim {
 namespace {

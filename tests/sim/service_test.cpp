@@ -13,7 +13,7 @@
 #include "sim/plan/params.h"
 #include "sim/raft/service_oracle.h"
 #include "sim/replay/scenario.h"
-#include "sim/tally/server/hosts/lag_watch.h"
+#include "sim/server/hosts/lag_watch.h"
 #include "sim/world/world.h"
 
 namespace tally::sim {

@@ -20,7 +20,7 @@
 #include "sim/plan/plan.h"
 #include "sim/replay/scenario.h"
 #include "sim/tally/plan/variations.h"
-#include "tests/effort.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

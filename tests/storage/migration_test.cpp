@@ -1,4 +1,4 @@
-// Migrates the data directories that release a6ac1cb has written (tests/releases), on the simulated
+// Migrates the data directories that release a6ac1cb has written (tests/data), on the simulated
 // disk: with a crash, a kill or a failing disk at every step.
 #include "storage/migration/migration.h"
 
@@ -20,7 +20,7 @@
 #include "storage/migration/old_directory.h"
 #include "storage/wal.h"
 #include "tests/storage/disk_world.h"
-#include "tests/surroundings.h"
+#include "tests/support/surroundings.h"
 
 namespace tally::sim {
 namespace {
@@ -42,7 +42,8 @@ std::string output_of(const std::string& command) {
 }
 
 Files recorded_files(int node) {
-  const std::string tar = "tar -f '" + source_path("tests/releases/a6ac1cb/data.tar.xz") + "' ";
+  const std::string tar =
+      "tar -f '" + source_path("tests/data/releases/a6ac1cb/data.tar.xz") + "' ";
   const std::string folder = "data" + std::to_string(node) + "/";
   const std::string list = output_of(tar + "-t " + folder);
   Files files;

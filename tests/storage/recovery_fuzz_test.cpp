@@ -1,5 +1,5 @@
 // Runs the fuzz test of log recovery as an ordinary test, without libFuzzer. Its inputs are the
-// files in tests/fuzz/recovery, and randomly changed copies of them.
+// files in tests/data/fuzz/recovery, and randomly changed copies of them.
 #include "tests/storage/recovery_fuzz.h"
 
 #include <gtest/gtest.h>
@@ -11,17 +11,17 @@
 #include <vector>
 
 #include "core/draw.h"
-#include "tests/effort.h"
-#include "tests/surroundings.h"
+#include "tests/support/effort.h"
+#include "tests/support/surroundings.h"
 
 namespace tally {
 namespace {
 
-// Returns the stored inputs, which are the files in tests/fuzz/recovery.
+// Returns the stored inputs, which are the files in tests/data/fuzz/recovery.
 std::vector<std::string> corpus() {
   std::vector<std::filesystem::path> paths;
   for (const auto& entry :
-       std::filesystem::directory_iterator(source_path("tests/fuzz/recovery"))) {
+       std::filesystem::directory_iterator(source_path("tests/data/fuzz/recovery"))) {
     paths.push_back(entry.path());
   }
   std::sort(paths.begin(), paths.end());

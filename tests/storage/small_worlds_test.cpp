@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "tests/effort.h"
 #include "tests/storage/every_loss.h"
+#include "tests/support/effort.h"
 
 namespace tally::sim {
 namespace {

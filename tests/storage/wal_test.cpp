@@ -13,9 +13,9 @@
 #include <memory>
 #include <sstream>
 
-#include "tests/effort.h"
 #include "tests/storage/disk_world.h"
-#include "tests/surroundings.h"
+#include "tests/support/effort.h"
+#include "tests/support/surroundings.h"
 
 namespace tally {
 namespace {

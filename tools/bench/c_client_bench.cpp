@@ -4,7 +4,7 @@
 #include <iostream>
 #include <string>
 
-#include "lib/tally.h"
+#include "tools/c/tally.h"
 
 int main(int argc, char** argv) {
   if (argc != 3) return 2;

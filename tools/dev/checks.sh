@@ -45,8 +45,50 @@ asan_tests=(
   compose.test_what_a_kill_and_a_power_loss_leave releases.test_a_test_node_keeps_its_failure
 )
 
+# Prints a regular expression for the names that ctest has for the tests that NAME selects.
+pattern_of_test() {  # NAME
+  local IFS='|'
+  case $1 in
+    unit) echo "^(${quick_layers[*]})/" ;;
+    [[:upper:]]*) echo "/${1//./[.]}([./]|$)" ;;
+    *)
+      echo "^${1%_tests}/"
+      files_of_test "$1" | sed -nE 's|.*/(.*)_test\.py$|^scripts/\1$|p'
+      ;;
+  esac
+}
+
+# Without a terminal, ctest prints two lines for each test. This keeps scripts and failures.
+without_passed_tests() {
+  sed -uE '/^ +Start +[0-9]+: /d; /: scripts\//!{/^ *[0-9/]+ Test +#.* Passed /d}; s/ \.{3,}/ /'
+}
+
 run_tests() {  # PRESET [NAME...] [--without NAME...]
-  python3 -B tools/dev/run_tests.py "build/$1" "$jobs" "${@:2}"
+  local name flag=-R keywords=() job_count=$jobs code=0
+  local -A patterns=([-R]='' [-E]='^$')
+  local ctest=(ctest --test-dir "build/$1" --output-on-failure --no-label-summary)
+  for name in "${@:2}"; do
+    [[ $name != --without ]] || flag=-E
+    [[ $name != --without && ! ($flag == -E && $name == *.test_*) ]] || continue
+    patterns[$flag]+=${patterns[$flag]:+|}$(pattern_of_test "$name" | paste -sd'|')
+    [[ $flag == -R && $name =~ (^|\.)(test_\w+)$ ]] && keywords+=("${BASH_REMATCH[2]}" or)
+    [[ $flag == -E || $name == *test_* ]] || keywords+=("${name}_test.py" or)
+  done
+  [[ " ${keywords[*]}" != *" test_"* ]] || local -x PYTEST_ADDOPTS="-k '${keywords[*]} no_test'"
+  ctest+=(-R "${patterns[-R]:-.}" -E "${patterns[-E]}")
+  case $("${ctest[@]}" --show-only) in
+    *'Total Tests: 0') fail 2 "no C++ test, script or function of a script is called '${2:-}'" ;;
+    # The scripts that need real time take turns, and mostly wait. So they get a job of their own.
+    *scripts/*) job_count=$((jobs + 1)) ;;
+  esac
+  if [[ -t 1 ]]; then
+    "${ctest[@]}" -j "$job_count" --progress
+  else
+    "${ctest[@]}" -j "$job_count" 2>&1 | without_passed_tests | with_progress "running tests"
+  fi </dev/null || code=1
+  # ctest shows neither what a script that has passed has skipped, nor causes at its end.
+  grep -sE '^(SKIPPED|FAILED|ERROR) ' "build/$1/Testing/Temporary/LastTest.log" | cut -c-300 || :
+  return $code
 }
 
 need_suite() {
@@ -76,19 +118,21 @@ files_of_test() {  # NAME
 # Prints the targets that the tests in FILE need.
 targets_of_file() {  # FILE
   case ${1#tests/} in
+    programs/unit/*) echo programs_tests ;;
+    sim/server_level/*) echo server_tests ;;
     *.cpp) echo "$(basename "${1%/*}")_tests" ;;
-    build_test.py | messages_test.py | mutants_test.py | structure_test.py | subproject_test.py | \
-      testing_test.py | variants_test.py) ;;
-    cli_test.py) echo tallysim{,_disturbed,_unrelated} tallyd tallyctl tallyproxy ;;
-    dev_test.py) echo all ;;
-    first_run_test.py | planted_test.py) echo tallysim tallysim_run ;;
-    tutorial_test.py) echo tallysim tallysim_tutorial ;;
+    tools/build_* | cli/messages_* | tools/mutants_* | tools/structure_* | tools/subproject_* | \
+      tools/testing_* | tools/variants_*) ;;
+    cli/cli_test.py) echo tallysim{,_disturbed,_unrelated} tallyd tallyctl tallyproxy ;;
+    tools/dev_test.py) echo all ;;
+    tools/first_run_test.py | tools/planted_test.py) echo tallysim{,_run,_counter} ;;
+    docs/tutorial_test.py) echo tallysim tallysim_tutorial ;;
     cluster/*) echo tallysim tallyd tallyctl tallyproxy power_loss odd_system slow_disk ;;
-    process/*) echo run_simulated static_probe ;;
-    servers/search_bench_test.py) echo tallysim tallyd mutate_sync ;;
-    servers/servers_test.py) echo tallysim tallyd tallyctl ;;
-    checker/* | servers/* | archive* | excuses* | overview* | play* | report* | server_* | \
-      own_files* | *_page_test.py)
+    programs/process/*) echo run_simulated static_probe ;;
+    programs/search_bench_test.py) echo tallysim tallyd mutate_sync ;;
+    programs/servers_test.py) echo tallysim tallyd tallyctl ;;
+    checker/* | programs/* | tools/archive* | cli/excuses* | cli/overview* | cli/play* | \
+      cli/report* | cli/server_* | cli/own_files* | *_page_test.py)
       echo tallysim
       ;;
     *) echo tallysim tallyd tallyctl tallyproxy tally_shared ;;
@@ -112,12 +156,15 @@ targets_of_test() {  # NAME
 verb_test() {
   local targets
   [[ $# -le 1 && ${1-quick} =~ ^(--all$|[^-]) ]] || fail 2 "test takes one name, or --all"
+  # ctest prints a name behind its label.
+  [[ ! ${1:-} =~ ^(scripts/|[a-z]+/[[:upper:]]) ]] || set -- "${1#*/}"
   need "build and test" "${packages_build[@]}" "${packages_test[@]}"
   mapfile -t targets < <(targets_of_test "${1:-unit}" | tr ' ' '\n' | sort -u)
   timed build '' build release test_list "${targets[@]}"
   case " ${targets[*]} " in
     *" programs_tests "*) need_servers "simulate an unchanged server" redis-server ;;
-    *"_tests " | "  ") ;;
+    *"_tests ") ;;
+    "  ") need "run test scripts" python3-pytest python3-pytest-xdist ;;
     *) need_suite ;;
   esac
   case ${1:-} in
@@ -171,7 +218,7 @@ check_format() {
 
 check_lint() {
   verb_lint
-  python3 -B tests/linters.py
+  run_pytest tests/tools/linters.py
   lint_workflow
 }
 
@@ -249,7 +296,7 @@ check_update() {
   local old
   for old in "${programs[@]}"; do
     step "updating a cluster from $old, one node at a time"
-    TALLY_OLD_BIN_DIR=$old TALLY_BIN_DIR=build/release/bin python3 -B tests/releases/update.py
+    TALLY_OLD_BIN_DIR=$old run_pytest tests/releases/update.py
   done
 }
 
@@ -264,7 +311,7 @@ check_debian13() {
   build release tallysim
   quietly "making a Debian 13 in build/debian13" as_root tools/dev/debian13.sh prepare \
     "${packages_build[@]}" "${packages_test[@]}" "${packages_browser[@]}" nodejs \
-    "${packages_scripts[@]}" "${packages_servers[@]}"
+    "${packages_scripts[@]}" "${packages_servers[@]}" "${packages_programs[@]}"
   step "./dev sim in Debian 13"
   "${inside[@]}" ./dev sim --seed 1 --trace off
   step "digests of seeds 1..200 from this system and from Debian 13"
@@ -283,16 +330,16 @@ check_archive() {
   build release tallysim
   archive=$(python3 -B tools/packaging/archive.py build/release build/package)
   step "$archive in a root without a C library"
-  as_root python3 -B tests/servers/empty_root.py "$archive"
+  as_root python3 -B tests/programs/empty_root.py "$archive"
   digest=$(build/release/bin/tallysim sweep --seeds 1..20 --jobs "$jobs" --json |
     sed -n 's/.*"digest":"\([0-9a-f]*\)".*/\1/p')
   as_root rm -rf "$luggage"
   mkdir "$luggage"
-  python3 -B tests/servers/images.py save -o "$luggage/redis-8.tar"
+  python3 -B tests/programs/images.py save -o "$luggage/redis-8.tar"
   sed -n '/^    nodes {/,/^    model/p' docs/guides/images.md >"$luggage/cluster.txtpb"
   for suite in bookworm trixie; do
     step "$archive in a bare Debian ($suite)"
-    as_root tests/bare_debian.sh "$suite" "$archive" "$digest" "$luggage"
+    as_root tests/tools/bare_debian.sh "$suite" "$archive" "$digest" "$luggage"
   done
 }
 
@@ -300,7 +347,7 @@ check_guest() {
   need "start a guest" qemu-system-x86 cpio python3
   need_servers "make an image" redis-server
   build release tallysim
-  python3 -B tests/servers/guest.py
+  python3 -B tests/programs/guest.py
 }
 
 check_frameworks() {
@@ -308,19 +355,19 @@ check_frameworks() {
     "${packages_frameworks[@]}"
   need_node_clients
   build release tallyd tallyctl tallyproxy
-  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/cluster/redis_frameworks.py
+  run_pytest tests/cluster/redis_frameworks.py
 }
 
 check_alerts() {
   need_servers "check the alert rules" prometheus
-  promtool test rules tests/monitoring/alerts.yml
+  promtool test rules tests/data/monitoring/alerts.yml
 }
 
 check_packages() {
   need "check the packages" systemd lintian "${packages_scripts[@]}"
   build release
-  TALLY_LINTIAN=1 TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/package_test.py
-  python3 -B tests/subproject_test.py --build
+  TALLY_LINTIAN=1 run_pytest tests/tools/package_test.py
+  TALLY_BUILD_SUBPROJECT=1 run_pytest tests/tools/subproject_test.py
 }
 
 check_clang() {
@@ -359,7 +406,7 @@ check_seeds_full() {
 check_slurm() {
   need_servers "try a sweep with Slurm" "${packages_slurm[@]}"
   build release
-  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/slurm.py
+  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tools/slurm.py
 }
 
 check_libraft() { verb_foreign; }
@@ -372,15 +419,14 @@ check_servers() {
   need_unstable
   need "build the flaky tests" default-jdk-headless golang-go rustc
   build release tallysim tallyd tallyctl tallyd_racy
-  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/tutorial_test.py \
-    examples/servers/etcd/watch.md
+  TALLY_PAGE=examples/servers/etcd/watch.md run_pytest tests/docs/tutorial_test.py
   if command -v micromamba >/dev/null; then need_conda docker-compose docker-compose; fi
-  TALLY_BIN_DIR=$top/build/release/bin python3 -B tests/compose_page.py
+  run_pytest tests/docs/compose_page.py
   if command -v micromamba >/dev/null; then need_conda mongodb mongod; fi
-  python3 -B tests/servers/packaged.py
+  run_pytest tests/programs/packaged.py
   [[ -n ${TALLY_OLD_BIN_DIR:-} ]] || build_commit 75526544 release-75526544 tallyd
   TALLY_OLD_BIN_DIR=${TALLY_OLD_BIN_DIR:-$top/build/release-75526544/tree/build/release/bin} \
-    python3 -B tests/servers/full.py
+    run_pytest tests/programs/full.py
 }
 
 check_fuzz() {

@@ -33,18 +33,20 @@ tally_require(TALLY_LIBEVENT libevent libevent-dev)
 find_library(TALLY_HTTP_PARSER http_parser)
 tally_require(TALLY_HTTP_PARSER http-parser libhttp-parser-dev)
 
-# Unchanged servers run only on x86-64 Linux. A project that includes Tally may do without them.
-if(CMAKE_SYSTEM_NAME STREQUAL Linux AND CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+# Real programs run only on x86-64 Linux. A project that includes Tally must ask for them.
+include(CMakeDependentOption)
+cmake_dependent_option(TALLY_PROGRAMS "Build sim/programs, which tests real programs"
+  ${PROJECT_IS_TOP_LEVEL} "CMAKE_SYSTEM_NAME STREQUAL Linux;CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64"
+  OFF)
+if(TALLY_PROGRAMS)
   find_library(TALLY_LIBDW dw)
+  tally_require(TALLY_LIBDW "libdw, unless -DTALLY_PROGRAMS=OFF" libdw-dev)
   find_library(TALLY_LIBELF elf)
+  tally_require(TALLY_LIBELF "libelf, unless -DTALLY_PROGRAMS=OFF" libelf-dev)
   find_library(TALLY_ZYDIS Zydis)
+  tally_require(TALLY_ZYDIS "Zydis 4, unless -DTALLY_PROGRAMS=OFF" libzydis-dev)
   find_library(TALLY_LIBARCHIVE archive)
-  if(PROJECT_IS_TOP_LEVEL)
-    tally_require(TALLY_LIBDW libdw libdw-dev)
-    tally_require(TALLY_LIBELF libelf libelf-dev)
-    tally_require(TALLY_ZYDIS "Zydis 4" libzydis-dev)
-    tally_require(TALLY_LIBARCHIVE libarchive libarchive-dev)
-  endif()
+  tally_require(TALLY_LIBARCHIVE "libarchive, unless -DTALLY_PROGRAMS=OFF" libarchive-dev)
 endif()
 
 option(TALLY_TESTS "Build the test suite" ON)

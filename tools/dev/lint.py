@@ -75,7 +75,7 @@ class Linter:
         self.checked: set[str] = set()  # the files that were given to a linter
         # The examples include the headers by their installed paths, such as <tally/simulate.h>.
         (self.work / "tally").mkdir(parents=True, exist_ok=True)
-        for source in (top / "core", top / "sim", *(top / "lib").glob("*.h")):
+        for source in (top / "core", top / "sim", *top.glob("*/api/*.h"), top / "tools/c/tally.h"):
             link = self.work / "tally" / source.name
             link.unlink(missing_ok=True)
             link.symlink_to(source.resolve())

@@ -18,12 +18,12 @@ FOLDERS = ("core", "storage", "net")
 LEFT_OUT = (
     # A simulated node never runs these, by design.
     "net/posix/", "net/tls/openssl_credentials.cpp", "net/tls/openssl_session.cpp",
-    "storage/migration/",
+    "storage/migration/", "core/cli/", "storage/cli/", "net/api/",
     # These read flags and configuration files.
     "net/server/config.cpp", "core/node/config.cpp", "core/proto_text.cpp", "core/user_text.cpp",
     # These only check, or make text for people.
     "core/check.cpp", "core/counter/history.cpp", "core/note.cpp", "core/text.cpp",
-    "net/system/logger.cpp", "net/identity/refusal_text.cpp", "storage/dump.cpp")
+    "net/system/logger.cpp", "net/identity/refusal_text.cpp", "storage/dump.cpp", "core/json.cpp")
 # Calls that only check or tell. Their arguments, and an `if` around nothing else, get no mutants.
 TELLS = re.compile(r"(?<![\w.>])(?:[\w.]|->|\(\))*?\b(?:CHECK|static_assert|fmt::format|note|log|"
                    r"log_event|print|print_error|logger_?(?:\(\))?(?:\.|->)\w+)\((?!\))")

@@ -2,8 +2,8 @@
 #
 # In the source tree, headers include each other as "core/types.h". An installed header needs a path
 # that cannot be confused with a file of the program that uses it. So this script changes the path
-# to "tally/core/types.h". The headers in lib/ are those that most people need, and get the shortest
-# paths, such as "tally/serve.h".
+# to "tally/core/types.h". The entry points are what most people need, and get the shortest paths,
+# such as "tally/serve.h".
 #
 # SOURCE_DIR is the top directory of the source tree, and GENERATED_DIR has the generated headers.
 cmake_minimum_required(VERSION 3.25)
@@ -22,14 +22,15 @@ set(public
 foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
   file(GLOB_RECURSE headers RELATIVE "${from}"
     "${from}/core/*.h" "${from}/storage/*.h" "${from}/net/*.h" "${from}/sim/*.h")
-  list(FILTER headers EXCLUDE REGEX "^sim/cli/")  # only simulate() leads there
-  file(GLOB entry_points RELATIVE "${from}" "${from}/lib/*.h")
+  list(FILTER headers EXCLUDE REGEX "^[a-z]+/(api|cli|programs)/")
+  file(GLOB entry_points RELATIVE "${from}" "${from}/net/api/*.h" "${from}/sim/api/*.h"
+    "${from}/tools/c/*.h")
   foreach(header IN LISTS headers entry_points)
     file(READ "${from}/${header}" text)
+    string(REGEX REPLACE "#include \"(net|sim)/api/" "#include \"tally/" text "${text}")
     string(REGEX REPLACE "#include \"(core|storage|net|sim)/" "#include \"tally/\\1/" text
       "${text}")
-    string(REPLACE "#include \"lib/" "#include \"tally/" text "${text}")
-    string(REGEX REPLACE "^lib/" "" name "${header}")
+    string(REGEX REPLACE "^(net/api|sim/api|tools/c)/" "" name "${header}")
     if(NOT name IN_LIST public)
       string(PREPEND text "// This header is internal to Tally, and may change in any release.\n")
     endif()
@@ -42,15 +43,4 @@ foreach(from IN ITEMS "${SOURCE_DIR}" "${GENERATED_DIR}")
       file(WRITE "${HEADER_DIR}/tally/${name}" "${text}")
     endif()
   endforeach()
-endforeach()
-
-# Programs that were written for an earlier release find these headers at their old paths.
-set(old_paths core/raft/entry.h sim/plan/scenario.h sim/server/server_level.h)
-set(new_paths core/wire/entry.h sim/default_subject.h sim/tally/server/server_level.h)
-foreach(old new IN ZIP_LISTS old_paths new_paths)
-  set(text "#include \"tally/${new}\"\n")
-  if(NOT old IN_LIST public)
-    string(PREPEND text "// This header is internal to Tally, and may change in any release.\n")
-  endif()
-  file(CONFIGURE OUTPUT "${HEADER_DIR}/tally/${old}" CONTENT "${text}")
 endforeach()

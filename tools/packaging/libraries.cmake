@@ -4,7 +4,7 @@
 # The headers in the form in which they are installed, for projects that build Tally themselves.
 set(include_dir ${PROJECT_BINARY_DIR}/include)
 file(GLOB_RECURSE header_sources CONFIGURE_DEPENDS
-  core/*.h storage/*.h net/*.h sim/*.h lib/*.h core/*.proto net/*.proto sim/*.proto)
+  core/*.h storage/*.h net/*.h sim/*.h tools/c/*.h core/*.proto net/*.proto sim/*.proto)
 add_custom_command(
   OUTPUT ${include_dir}.stamp
   COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${PROJECT_SOURCE_DIR} -DGENERATED_DIR=${GENERATED_DIR}

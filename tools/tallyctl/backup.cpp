@@ -5,7 +5,7 @@
 
 #include <cstdio>
 
-#include "lib/cli/terminal.h"
+#include "core/cli/terminal.h"
 #include "net/admin/backup.h"
 #include "tools/tallyctl/new_file.h"
 

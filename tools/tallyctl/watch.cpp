@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/cli/terminal.h"
 #include "core/text.h"
-#include "lib/cli/terminal.h"
 #include "net/admin/admin.h"
 #include "net/posix/loop.h"
 #include "net/server/metrics.h"

@@ -9,7 +9,7 @@
 #include <span>
 #include <string_view>
 
-#include "lib/cli/command_line.h"
+#include "core/cli/command_line.h"
 #include "sim/cli/output/output.h"
 
 namespace tally::tools {

@@ -7,8 +7,8 @@
 #include <string_view>
 #include <system_error>
 
+#include "core/cli/memory_limit.h"
 #include "core/text.h"
-#include "lib/cli/memory_limit.h"
 #include "sim/cli/output/dropped_variables.h"
 #include "sim/cli/output/style.h"
 #include "sim/cli/output/wording.h"

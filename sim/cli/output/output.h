@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "core/cli/terminal.h"
 #include "core/json.h"
-#include "lib/cli/terminal.h"
 #include "sim/replay/scenario.h"
 #include "sim/world/world.h"
 
@@ -42,7 +42,7 @@ int exit_code(const sim::RunResult& result);
 
 // The name by which this program calls itself in messages and in suggested commands. This is
 // "tallysim", except in programs that users build to simulate their own state machines (see
-// lib/simulate.h).
+// sim/api/simulate.h).
 std::string& program_name();
 
 // Returns the message of the violation, or else the reason.

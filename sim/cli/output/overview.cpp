@@ -8,7 +8,7 @@
 #include <climits>
 #include <vector>
 
-#include "lib/cli/terminal.h"
+#include "core/cli/terminal.h"
 #include "sim/explain/event_list.h"
 #include "sim/explain/explain.h"
 #include "sim/explain/lanes.h"

@@ -6,7 +6,7 @@
 #include <array>
 #include <cctype>
 
-#include "lib/cli/terminal.h"
+#include "core/cli/terminal.h"
 
 namespace tally::tools {
 namespace {

@@ -16,8 +16,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/cli/terminal.h"
 #include "core/text.h"
-#include "lib/cli/terminal.h"
 
 namespace tally::tools {
 namespace {

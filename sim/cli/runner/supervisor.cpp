@@ -7,7 +7,7 @@
 #include <csignal>
 #include <utility>
 
-#include "lib/cli/memory_limit.h"
+#include "core/cli/memory_limit.h"
 #include "sim/cli/runner/child.h"
 #include "sim/cli/runner/crash_stack.h"
 #include "sim/cli/runner/watchdog.h"

@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "sim/plan/scenario.pb.h"
-#include "sim/process/machine.h"
 #include "sim/programs/config/service_rules.h"
 #include "sim/programs/findings/findings.h"
 #include "sim/programs/models/model.h"
+#include "sim/programs/process/machine.h"
 
 namespace tally::sim {
 

@@ -12,8 +12,8 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/explain/program_log.h"
-#include "sim/process/real_command.h"
 #include "sim/programs/config/real_files.h"
+#include "sim/programs/process/real_command.h"
 
 namespace tally::sim {
 namespace {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/process/machine.h"
+#include "sim/programs/process/machine.h"
 
 namespace tally::sim {
 

@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "sim/process/machine.h"
 #include "sim/programs/machines/runtime_reports.h"
+#include "sim/programs/process/machine.h"
 
 namespace tally::sim {
 

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "sim/process/base/machine_observer.h"
-#include "sim/process/machine.h"
+#include "sim/programs/process/base/machine_observer.h"
+#include "sim/programs/process/machine.h"
 
 namespace tally::sim {
 

@@ -8,12 +8,12 @@
 #include <vector>
 
 #include "sim/explain/program_log.h"
-#include "sim/process/machine.h"
 #include "sim/programs/machines/endings.h"
 #include "sim/programs/machines/log_files.h"
 #include "sim/programs/machines/programs.h"
 #include "sim/programs/machines/recorder.h"
 #include "sim/programs/machines/workers.h"
+#include "sim/programs/process/machine.h"
 
 namespace tally::sim {
 

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "sim/process/base/machine_options.h"
+#include "sim/programs/process/base/machine_options.h"
 
 namespace tally::sim {
 

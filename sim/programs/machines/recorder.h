@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/process/base/machine_observer.h"
+#include "sim/programs/process/base/machine_observer.h"
 #include "sim/world/run.h"
 
 namespace tally::sim {

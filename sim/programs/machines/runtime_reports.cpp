@@ -4,7 +4,7 @@
 
 #include "core/text.h"
 #include "core/user_text.h"
-#include "sim/process/machine.h"
+#include "sim/programs/process/machine.h"
 
 namespace tally::sim {
 namespace {

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "sim/process/base/machine_options.h"
+#include "sim/programs/process/base/machine_options.h"
 
 namespace tally::sim {
 

@@ -3,7 +3,7 @@
 #include "sim/plan/draw_plan.h"
 #include "sim/plan/param_drawer.h"
 #include "sim/plan/plan.h"
-#include "sim/process/machine.h"
+#include "sim/programs/process/machine.h"
 #include "sim/world/stages.h"
 
 namespace tally::sim {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "sim/plan/planner.h"
-#include "sim/process/base/machine_options.h"
+#include "sim/programs/process/base/machine_options.h"
 
 namespace tally::sim {
 
