@@ -8,6 +8,7 @@
 
 #include "sim/cli/output/output.h"
 #include "sim/cli/program.h"
+#include "sim/cli/runner/load.h"
 #include "sim/server/server_level.h"
 
 int main(int argc, char** argv) {

@@ -422,8 +422,7 @@ bool is_foreign(const NodeAnswer& answer, KeptIdentity& kept) {
   const net::Status& status = answer.message.status();
   // A node that is starting or joining has no identity yet.
   const bool is_new = status.has_identity() && status.identity() == 0 && status.role() != "leader";
-  return answer.message.has_status() && !is_new &&
-         !kept.admit({status.identity(), !status.has_identity()});
+  return answer.message.has_status() && !is_new && !kept.admit({status.identity()});
 }
 
 // The followers of a new cluster know its identity before their leader, which looks foreign in

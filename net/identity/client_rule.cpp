@@ -52,10 +52,13 @@ bool KeptIdentity::choose(const std::vector<IdentityClaim>& claims,
   CHECK(must_choose(), "a client changes its cluster");
   // Beside a node with an identity, one without has no say.
   const bool has_identity = std::ranges::any_of(claims, &IdentityClaim::identity);
+  const auto has_say = [&](const IdentityClaim& claim) {
+    return claim.identity != 0 || !has_identity;
+  };
   std::map<uint64_t, Witnesses> clusters;
   size_t most_answers = 0;
   for (const IdentityClaim& claim : claims) {
-    if (claim.identity == 0 && has_identity) continue;
+    if (!has_say(claim)) continue;
     clusters[claim.identity].push_back(&claim);
     most_answers = std::max(most_answers, clusters[claim.identity].size());
   }

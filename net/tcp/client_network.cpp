@@ -180,7 +180,7 @@ void ClientNetwork::admit_nodes() {
       if (!has_chosen) continue;
       link.connection->close();  // it was only a witness, and would occupy a slot of its node
       link.retry_at = Time();
-    } else if (link.reply && identity_->admit(claim_in(*link.reply))) {
+    } else if (link.reply && identity_->admit({link.reply->identity()})) {
       link.is_admitted = true;
       for (ClientRequest& request : std::exchange(link.waiting, {})) {
         link.connection->queue({kFirstClient, endpoint_of(link.id), std::move(request)});

@@ -13,7 +13,6 @@ import pty
 import re
 import resource
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
@@ -441,8 +440,8 @@ class Terminal(unittest.TestCase):
             process = subprocess.Popen([TALLYSIM, "check", file.name, "--budget", "300000000"],
                                        stderr=far_end, stdout=subprocess.DEVNULL)
             os.close(far_end)
-            said, wanted = "", r"judging: 1\d\d of 160 operations, \d+ per second, [\d,]+ states, " \
-                               r"[\d,]+ per second, \d+ s left"
+            said, wanted = "", r"judging: 1\d\d of 160 operations, \d+ per second, " \
+                               r"[\d,]+ states, [\d,]+ per second, \d+ s left"
             while not re.search(wanted, said):
                 said += os.read(terminal, 65536).decode()
             process.terminate()

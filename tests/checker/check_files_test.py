@@ -3,10 +3,8 @@
 import gzip
 import json
 import os
-import pathlib
 import resource
 import subprocess
-import sys
 import tempfile
 import unittest
 

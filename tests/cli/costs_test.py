@@ -6,13 +6,14 @@ import os
 import pathlib
 import pty
 import resource
+import socket
 import subprocess
 import sys
 import tempfile
 import unittest
 
-import testing  # noqa: E402
-from testing import BIN, TOP  # noqa: E402
+import testing
+from testing import BIN, TOP
 
 sys.path.append(str(TOP / "tools/bench/commands"))
 import commands_bench  # noqa: E402
@@ -50,11 +51,39 @@ class Costs(unittest.TestCase):
         self.assertEqual(code, 5, said)
         self.assertIn("more memory than ulimit allows", said)
 
+    def test_a_limit_on_time_is_named_and_is_no_violation(self):
+        done = subprocess.run(
+            [BIN / "tallysim", "sweep", "--seeds", "1..1", *ENDLESS], cwd=self.home, text=True,
+            capture_output=True, check=False,
+            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_CPU, (1, 1)))
+        self.assertEqual(done.returncode, 5, done)
+        self.assertIn("(ulimit -t)", " ".join(done.stdout.split()))
+
+    def test_a_read_between_the_steps_of_a_counter_needs_no_search(self):
+        operations = histories.counter(3000, [-10, -6, -2, 2, 4, 8])
+        next(one for one in reversed(operations) if one["op"] == "get")["value"] += 1
+        (self.home / "odd.json").write_text(json.dumps(operations))
+        code, said = self.within(200, "tallysim", "check", "odd.json", "--budget", "1")
+        self.assertEqual(code, 1, said)
+        self.assertIn("each add is a multiple of 2", said)
+
+    def test_tallyctl_says_on_a_terminal_that_it_waits(self):
+        ours, theirs = pty.openpty()
+        with socket.create_server(("127.0.0.1", 0)) as mute, subprocess.Popen(
+                [BIN / "tallyctl", "--peers", f"1=127.0.0.1:{mute.getsockname()[1]}", "inc", "a"],
+                stderr=theirs) as run:
+            os.close(theirs)
+            said = os.read(ours, 1000)
+            run.kill()
+        os.close(ours)
+        self.assertIn(b"still waiting", said)
+
     def test_a_huge_file_is_refused_by_its_beginning_or_its_size(self):
         node = "--id 1 --peers 1=127.0.0.1:1 --data data --bootstrap --restore"
         for start, command, cause in (
                 (b"TALLYBAK", f"tallyd {node}", "offset 8 is damaged"),
                 (b"text", "tallysim dump", "neither a log file nor a snapshot"),
+                (b'[{"client":-1},' * 100_000, "tallysim check", "(element 1 of the array)"),
                 (b"text", "tallysim merge", "zero byte"),
                 (b"text\n" * 100_000, "tallysim merge", "larger than the limit"),
                 (b"text\n" * 100_000, "tallyctl --peers 1=127.0.0.1:1 counters --remove --file",

@@ -8,8 +8,6 @@ import pathlib
 import re
 import unittest
 
-import testing
-
 TOP = pathlib.Path(__file__).resolve().parents[2]
 # Comments and character literals are matched too, so that a quote in them starts no string.
 TOKEN = re.compile(r'''//.*|'\\?.'|((?:"(?:[^"\\\n]|\\.)*"\s*)+)''')
@@ -26,7 +24,8 @@ def occurs(message: str, literals: str) -> bool:
 
 class MessagesTest(unittest.TestCase):
     def test_each_quoted_message_is_in_the_source(self) -> None:
-        literals = "".join(literals_of(path.read_text("utf-8")) for part in ("core/cli", "net/api", "sim")
+        literals = "".join(literals_of(path.read_text("utf-8"))
+                           for part in ("core/cli", "net/api", "sim")
                            for path in (TOP / part).rglob("*") if path.suffix in (".h", ".cpp"))
         page = (TOP / "docs/guides/troubleshooting.md").read_text("utf-8")
         cells = re.findall(r"(?m)^\| (?!message \|)(.*?) \|", page)

@@ -5,7 +5,6 @@ import pathlib
 import pty
 import re
 import subprocess
-import sys
 import tempfile
 import unittest
 

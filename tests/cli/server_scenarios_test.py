@@ -1,7 +1,6 @@
 """Runs the shrunken failures in tests/scenarios, which must all pass, and sweeps those in
 tests/scenarios/strain, whose expectations must hold with every seed."""
 
-import pathlib
 import subprocess
 import unittest
 

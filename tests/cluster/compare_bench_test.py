@@ -7,7 +7,6 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools/bench"))
 from compare_bench import median_interval  # noqa: E402
-import testing  # noqa: E402
 
 
 class MedianInterval(unittest.TestCase):

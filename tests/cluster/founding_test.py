@@ -4,7 +4,6 @@ import time
 
 from cluster import Cluster, expect, wait_for
 from identity_test import BIN, FAST, identity_of, last_words, readiness, unstarted, wipe
-import testing
 
 
 def expect_wait_for(cluster, missing):

@@ -5,7 +5,6 @@ import time
 
 from cluster import Cluster, expect, wait_for
 from identity_test import BIN, FAST, identity_of, last_words, wipe
-import testing
 
 PROCESSES = 2
 

@@ -13,7 +13,6 @@ import urllib.request
 from cluster import FAST, Cluster, expect, expect_within, require_small_disks, wait_for
 from records_test import BIN, Records
 from redis_clients_test import Client, RedisCluster
-import testing
 
 RECORD = "/v1/tables/t/records/x"
 

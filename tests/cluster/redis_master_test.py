@@ -10,7 +10,6 @@ from cluster import FAST, SMALL_FILES, Cluster, expect, expect_within, free_port
 from cluster import wait_for
 from redis_clients_test import BIN, PATIENCE, Client
 from redis_failover_test import ask, master_at
-import testing
 
 
 def named_port(cluster, *nodes):

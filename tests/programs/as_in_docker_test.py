@@ -4,7 +4,6 @@ import itertools
 import re
 
 from projects import ProjectTest, after, once, staying
-from simulated import testing
 from toys import fault
 
 ASKS = "exec 3<>/dev/tcp/%s/6379"

@@ -3,7 +3,6 @@
 import os
 
 from compiled import CompiledTest
-from simulated import testing
 
 PYTHON = "/usr/bin/python3", "-S", "-c"
 LEAK = """

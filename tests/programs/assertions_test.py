@@ -2,7 +2,7 @@
 
 import re
 
-from simulated import ClusterTest, testing
+from simulated import ClusterTest
 
 SOON = "starts_within_ms: 100 "
 HEAD = """

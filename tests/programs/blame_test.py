@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from simulated import BIN, testing
+from simulated import BIN
 from toys import FAST, LOST, ToyTest, fault, operations
 
 

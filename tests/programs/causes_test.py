@@ -4,7 +4,6 @@ import json
 import re
 
 from compiled import CompiledTest
-from simulated import testing
 
 PROGRAM = r"""
 #include <semaphore.h>

@@ -3,7 +3,6 @@
 import re
 
 from compiled import CompiledTest
-from simulated import testing
 from toys import fault
 
 SERVER = """

@@ -8,7 +8,7 @@ import subprocess
 import time
 from xml.etree import ElementTree
 
-from simulated import BIN, testing
+from simulated import BIN
 from toys import ToyTest, fault
 from wrapping import unwrapped
 

@@ -9,7 +9,6 @@ import subprocess
 import unittest
 
 from luggage import NOBODY, REPLAY, SWEEP, LuggageTest
-from simulated import testing
 
 
 class EmptyRoot(LuggageTest):

@@ -1,7 +1,6 @@
 """The end of a process has one class and one name, whatever might excuse it."""
 
 from compiled import CompiledTest
-from simulated import testing
 from toys import FAST, fault
 
 FULL = fault("DISK_FULL", 100, more="duration_ms: 100")

@@ -3,7 +3,6 @@
 import re
 
 from projects import ProjectTest, after, mount, once, staying
-from simulated import testing
 from toys import fault
 
 LOG = {"volumes": [mount("log", "/log")]}

@@ -9,7 +9,7 @@ import signal
 import subprocess
 from xml.etree import ElementTree
 
-from simulated import BIN, TOP, ClusterTest, testing
+from simulated import BIN, TOP, ClusterTest
 
 FORGETFUL = ("--cluster", "forgetful/cluster.txtpb")
 LOSS = "always: data <stays> ]]>"

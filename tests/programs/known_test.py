@@ -3,7 +3,7 @@
 import re
 from xml.etree import ElementTree
 
-from simulated import ENOUGH_SEEDS, testing
+from simulated import ENOUGH_SEEDS
 from toys import IDLE, LOST, ToyTest, fault, operations
 
 # It cannot start again, and with `flaw`, it crashes when it is asked to stop.

@@ -4,7 +4,7 @@ small server that must pass, and one that must be caught."""
 import json
 import re
 
-from simulated import ENOUGH_SEEDS, LOST_WRITE, UNTIL_FOUND, ClusterTest, testing
+from simulated import ENOUGH_SEEDS, LOST_WRITE, UNTIL_FOUND, ClusterTest
 
 WAITING = 'clients { count: 1 free: true run: "cat" } model: "none" election_timeout_ms: 100\n'
 SOON = "recovers_within_ms: 3000\n"

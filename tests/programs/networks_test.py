@@ -1,7 +1,7 @@
 """Tests the names and addresses in compose projects."""
 
 from projects import REDIS, ProjectTest, after, once, staying
-from simulated import ENOUGH_SEEDS, testing
+from simulated import ENOUGH_SEEDS
 from toys import fault
 
 # `ip NAME` prints the first address of a name, or "none".

@@ -1,7 +1,6 @@
 """Tests what becomes of a test that was not written for faults."""
 
 from projects import REDIS, ProjectTest, after, mount, once
-from simulated import testing
 from toys import fault
 
 TWICE = 'test: "tests" test_after_healing: true'

@@ -5,7 +5,6 @@ import pathlib
 import pty
 import re
 import subprocess
-import sys
 
 from simulated import BIN, TOP, testing
 from toys import ToyTest, fault, operations

@@ -2,7 +2,6 @@
 
 import re
 
-from simulated import testing
 from toys import FAST, ToyTest, at_step, fault
 
 NODE = 'echo "@start$2$(ls)"; : >+data; %s echo is up; sleep 1000'

@@ -3,7 +3,6 @@
 import json
 import random
 
-from simulated import testing
 from toys import IDLE, LOST, ToyTest, fault, operations
 
 FULL = fault("DISK_FULL", 100, more="duration_ms: 200")

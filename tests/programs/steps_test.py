@@ -2,7 +2,6 @@
 
 import re
 
-from simulated import testing
 from toys import ToyTest, at_step
 
 # It does not start without a state, which it lacks for a moment in each 20th round.

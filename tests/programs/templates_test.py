@@ -4,7 +4,7 @@ import re
 
 from images import save_tagged
 from projects import COMPLETE, REDIS, ProjectTest, base, mount, once, staying
-from simulated import ENOUGH_SEEDS, SEARCH_SEEDS_MAX, testing
+from simulated import ENOUGH_SEEDS, SEARCH_SEEDS_MAX
 
 KINDS = ("first_a", "first_b", "singleton_driver_a", "parallel_driver_a", "serial_driver_a",
          "anytime_a", "eventually_a", "finally_a")

@@ -2,7 +2,6 @@
 
 import json
 
-from simulated import testing
 from toys import ToyTest, fault, operations
 
 # Its revisions are 10, 20 and so on. A flaw is an expression that replaces a `reply`.

@@ -2,7 +2,7 @@
 
 import re
 
-from simulated import ENOUGH_SEEDS, testing
+from simulated import ENOUGH_SEEDS
 from toys import FAST, IDLE, ToyTest, fault, operations
 
 BANK = """request { text: "transfer {key} {key} {small}" } request { text: "balances" }

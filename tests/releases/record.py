@@ -19,7 +19,8 @@ import subprocess
 import tarfile
 import tempfile
 
-from release import RECORDINGS, RecordedCluster, all_flags, expect, net_frame, run, simulator_json_keys
+from release import (RECORDINGS, RecordedCluster, all_flags, expect, net_frame, run,
+                     simulator_json_keys)
 from record_failures import record_failures
 from record_projects import record_projects
 

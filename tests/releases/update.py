@@ -8,7 +8,6 @@ import itertools
 import json
 import os
 import pathlib
-import re
 import threading
 
 from release import expect, run

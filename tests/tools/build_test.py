@@ -48,7 +48,7 @@ class Sources(InFolder):
 
     def test_only_a_change_of_the_simulator_draws_other_seeds(self):
         known = [self.sources_id()]
-        for name in ("core/raft/a.cpp", "storage/a.h", "net/a.proto", "sim/world/a.cpp", "net/api/a.h",
+        for name in ("core/raft/a.cpp", "storage/a.h", "net/a.proto", "sim/world/a.cpp",
                      "sim/api/simulator/a.cpp", "tools/tallysim.cpp", "scenarios/a.txtpb"):
             for text in "new", "changed":
                 self.write(f"tree/{name}", text)

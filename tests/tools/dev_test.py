@@ -28,36 +28,21 @@ NO_INSTALLATION = """
 need() { echo "needs ${*:2}"; }; need_servers() { need "$@"; }; need_node_clients() { need - npm; }
 need_conda() { :; }; build() { echo "builds $*"; }
 """
-CPP_TESTS = """#include <gtest/gtest.h>
-#include <unistd.h>
-int count = 0;
-TEST(Suite, Good) { ++count; }
-TEST(Suite, SharesItsProcess) { EXPECT_EQ(count, 1); }
-TEST(Bad, Fails) { FAIL() << "a wrong sum"; }
-TEST(Bad, Crashes) { abort(); }
-TEST(Bad, Exits) { exit(0); }
-TEST(Bad, Hangs) { pause(); }
-TEST(Bad, Skips) { GTEST_SKIP() << "no sun"; }
-TEST(Bad, Passes) { printf("no end of line"); }
-TEST(Late, Fails) { atexit([] { _exit(23); }); }
-using Other = testing::TestWithParam<int>;
-TEST_P(Other, Bad) { FAIL(); }
-INSTANTIATE_TEST_SUITE_P(Some, Other, testing::Values(7));
-"""
 SCRIPTS = {
-    "methods": """import testing, unittest
+    "methods": """import unittest
 class Some(unittest.TestCase):
     def test_good(self): print("ran methods.good")
-    def test_good_too(self): print("ran methods.good_too")
-    def test_bad(self): self.fail()
-testing.main()
+    def test_bad(self): self.fail("a wrong sum")
 """,
     "functions": """import testing
 def test_good(): print("ran functions.good")
 def test_other(): print("ran functions.other")
 def test_skips(): testing.skip("no moon")
-testing.main()
 """}
+# In place of running the tests, ctest lists them.
+ONLY_NAMES = """
+ctest() { command ctest --show-only "$@" | sed -E 's/^ *Test +#[0-9]+:/runs/'; }
+"""
 
 
 class DevTest(unittest.TestCase):
@@ -65,8 +50,7 @@ class DevTest(unittest.TestCase):
         self.home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
         for folder in "tools/dev", "build/release", "tests":
             (self.home / folder).mkdir(parents=True)
-        for name in ("dev", CHECKS, "tools/dev/run_tests.py", "tools/dev/suite.py",
-                     "tests/testing.py"):
+        for name in ("dev", CHECKS, "tests/testing.py", "tests/conftest.py", "tests/pytest.ini"):
             shutil.copy(TOP / name, self.home / name)
         self.append(CHECKS, NO_INSTALLATION)
 
@@ -88,15 +72,14 @@ class Tiers(DevTest):
         self.append("build/release/CTestTestfile.cmake", f'subdirs("{BUILD}")')
         shutil.rmtree(self.home / "tests")
         (self.home / "tests").symlink_to(TOP / "tests")
-        runner = self.home / "tools/dev/run_tests.py"
-        only_names = "def run(tests, *_): [print('runs', one.name) for one in tests]\n"
-        runner.write_text(runner.read_text().replace("if __name__", only_names + "if __name__"))
+        self.append(CHECKS, ONLY_NAMES)
 
     def test_the_two_commands_run_all_tests(self):
         quick, rest, every = (re.findall(r"(?m)^runs (.*)", self.dev(*words.split()))
                               for words in ("test", "check tests", "test --all"))
-        scripts = [path.name.removesuffix("_test.py") for path in TOP.glob("tests/**/*_test.py")]
-        cpp = [name for name in quick + rest if name[0].isupper()]
+        scripts = ["scripts/" + path.name.removesuffix("_test.py")
+                   for path in TOP.glob("tests/**/*_test.py")]
+        cpp = [name for name in quick + rest if not name.startswith("scripts/")]
         self.assertCountEqual([name for name in rest if name not in cpp], scripts)
         self.assertCountEqual(cpp + scripts, every)
         self.assertEqual(len(cpp), len(re.findall(r"(?m)^  \S", "".join(map(self.listed, LAYERS)))))
@@ -130,70 +113,49 @@ class Tiers(DevTest):
 
 
 class Names(DevTest):
-    @classmethod
-    def setUpClass(cls):
-        cls.program = cls.enterClassContext(tempfile.TemporaryDirectory()) + "/some_tests"
-        subprocess.run(["g++", "-x", "c++", "-", "-lgtest_main", "-lgtest", "-o", cls.program],
-                       input=CPP_TESTS, text=True, check=True)
-
     def setUp(self):
         super().setUp()
-        cases = [*map(".".join, re.findall(r"TEST\((\w+), (\w+)", CPP_TESTS)), "Some/Other.Bad/0",
-                 "Stale.IsGone"]
-        tests = {case: f"{self.program} --gtest_filter={case}" for case in cases}
+        tests = {"core/Suite.Good": "true", "core/Suite.GoodToo": "true",
+                 "core/Some/Other.Bad/0": "false"}
         for name, text in SCRIPTS.items():
             self.append(f"tests/{name}_test.py", text)
-            tests[name] = f'"{sys.executable}" -B "{self.home}/tests/{name}_test.py"'
+            script = self.home / f"tests/{name}_test.py"
+            tests[f"scripts/{name}"] = f'"{sys.executable}" -B -m pytest -s "{script}"'
         for name, command in tests.items():
-            self.append("build/release/CTestTestfile.cmake", f"""add_test({name} {command})
-                set_tests_properties({name} PROPERTIES WORKING_DIRECTORY {self.home}
-                                     LABELS "any;{"good" if "Suite" in name else "mixed"}"
-                                     TIMEOUT {3 if name == "Bad.Hangs" else 100})\n""")
+            self.append("build/release/CTestTestfile.cmake", f"add_test({name} {command})\n")
 
     def logged(self, pattern):
-        return sorted(re.findall(pattern, (self.home / "build/release/tests.log").read_text()))
+        log = self.home / "build/release/Testing/Temporary/LastTest.log"
+        return sorted(re.findall(pattern, log.read_text()))
 
     def test_tests_suites_and_scripts_are_found(self):
         for name, code, wanted in (
-                ("Suite.Good", 0, ["Suite.Good"]),
-                ("Suite", 0, ["Suite.Good", "Suite.SharesItsProcess"]),
-                ("good", 0, ["Suite.Good", "Suite.SharesItsProcess"]),
+                ("Suite.Good", 0, ["Suite.Good"]), ("core/Suite.Good", 0, ["Suite.Good"]),
+                ("Suite", 0, ["Suite.Good", "Suite.GoodToo"]),
                 ("Other.Bad", 1, ["Some/Other.Bad/0"]), ("methods", 1, ["methods"]),
                 ("functions_test.py", 0, ["functions"]),
                 ("./tests/functions_test.py", 0, ["functions"])):
             self.dev("test", name, code=code)
-            self.assertEqual(self.logged(r"---- \w+: (\S+)"), wanted)
+            self.assertEqual(self.logged(r"Testing: \w+/(\S+)"), wanted)
 
     def test_functions_of_scripts_run_alone(self):
         for name, wanted in (("test_good", ["functions.good", "methods.good"]),
                              ("methods.test_good", ["methods.good"]),
                              ("test_other", ["functions.other"])):
-            self.assertIn(f"{len(wanted)} passed, 0 failed", self.dev("test", name))
+            self.dev("test", name)
             self.assertEqual(self.logged(r"ran (\S+)"), wanted)
-        self.assertIn("0 passed, 1 failed", self.dev("test", "test_bad", code=1))
-
-    def test_skips_are_counted_and_explained(self):
-        for name, reason, count in (
-                ("functions", "functions.test_skips: no moon", "1 passed, 0 failed"),
-                ("test_skips", "functions.test_skips: no moon", "0 passed, 0 failed, 1 skipped"),
-                ("Bad.Skips", "Bad.Skips: no sun", "0 passed, 0 failed, 1 skipped")):
-            self.assertEqual(self.dev("test", name).splitlines()[-2:], [f"skipped {reason}", count])
 
     def test_unknown_names_and_flags_are_refused(self):
-        self.assertRegex(self.dev("test", "Suite.Goo", code=2), "called 'Suite.Goo'.*Suite.Good")
+        self.assertIn("called 'Suite.Goo'", self.dev("test", "Suite.Goo", code=2))
         for words in ["--al"], [""], ["Suite", "methods"]:
             self.assertIn("one name, or --all", self.dev("test", *words, code=2))
 
-    def test_every_failure_is_printed_and_hides_no_later_test(self):
-        said = self.dev("test", "--all", code=1, TALLY_PROGRESS_SECONDS="1")
-        self.assertCountEqual(re.findall(r"(?m)^FAILED (.*)", said), [
-            "Bad.Fails", "Bad.Crashes", "Bad.Exits", "Bad.Hangs", "Late.Fails", "Some/Other.Bad/0",
-            "Stale.IsGone", "methods"])
-        for words in "a wrong sum", "Aborted", "time limit", "exit code 23", "of 13 tests after":
-            self.assertIn(words, said)
+    def test_the_end_explains_failures_and_skips(self):
+        said = self.dev("test", "--all", code=1)
         self.assertNotIn("Suite.Good", said)
-        self.assertRegex(said, r"\nmethods: FAILED Some.test_bad .*: Assertion.*\nto repeat")
-        self.assertEqual(said.splitlines()[-1], "4 passed, 8 failed, 1 skipped")
+        end = said.partition("2 tests failed out of 5")[2]
+        for words in "Other.Bad/0", "test_bad", "no moon":
+            self.assertIn(words, end)
 
 
 class Steps(DevTest):

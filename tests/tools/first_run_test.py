@@ -46,17 +46,19 @@ class FirstRun(unittest.TestCase):
                           "--set event_count_max=1000", "--to 500 --trail 1..3"):
             self.assertEqual(self.targets_of(arguments), ["tallysim_run"], arguments)
 
-    def test_any_other_run_builds_the_rest(self):
-        for arguments in ("--seed 10", "--level server --scenario no-faults",
-                          "--cluster tests/programs/forgetful/cluster.txtpb",
+    def test_only_real_programs_need_the_whole_program(self):
+        parts = ["tallysim_run", "tallysim_counter"]
+        for arguments in "--seed 10", "--level server --scenario no-faults":
+            self.assertEqual(self.targets_of(arguments), parts, arguments)
+        for arguments in ("--cluster tests/programs/forgetful/cluster.txtpb",
                           "--scenario tests/data/releases/e7e08a07/failures/exit-shrunken.txtpb"):
-            self.assertEqual(self.targets_of(arguments), ["tallysim_run", "tallysim"], arguments)
+            self.assertEqual(self.targets_of(arguments), [*parts, "tallysim"], arguments)
             self.assertEqual(self.targets_of("--seed 4"), ["tallysim"])
             shutil.rmtree(self.home / "build")
 
     def test_tallysim_can_be_called_afterwards(self):
         self.targets_of("")
-        for verb, last_target in ("run", "tallysim_run"), ("list", "tallysim"):
+        for verb, last_target in ("run", "tallysim_run"), ("list", "tallysim_counter"):
             self.assertEqual(self.outcome(self.home / "build/release/bin/tallysim", verb),
                              self.outcome(BUILD / "bin/tallysim", verb))
             self.assertEqual((self.home / "built").read_text().split()[-1], last_target)
@@ -69,3 +71,12 @@ class FirstRun(unittest.TestCase):
             for target in ("tallysim_run", "tallysim"))
         self.assertEqual(len(small - whole), 1, small - whole)
         self.assertLess(len(small), 0.6 * len(whole))
+
+    def test_the_counter_compiles_nothing_of_real_programs(self):
+        if not (BUILD / "build.ninja").exists():
+            testing.skip("only Ninja lists the commands of a target")
+        layers = "core", "storage", "checker", "sim"
+        commands = subprocess.check_output(
+            ["ninja", "-C", BUILD, "-t", "commands", "tallysim_counter", "tallyd", "tallyctl",
+             "tallyproxy", *(f"{layer}_tests" for layer in layers)], text=True)
+        self.assertFalse(re.findall(r"tally_pro(?:grams|cess)|libdw|Zydis|libarchive", commands))

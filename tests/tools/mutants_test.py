@@ -12,7 +12,6 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tools" / "dev"))
 import mutants_draw  # noqa: E402
 import mutants_raft  # noqa: E402
-import testing  # noqa: E402
 
 
 def mutants_of(text, deleting=False):

@@ -11,10 +11,10 @@ import sys
 import tempfile
 import unittest
 
-TOP = pathlib.Path(__file__).resolve().parents[2]
 from cluster import free_ports
 import testing
 
+TOP = testing.TOP
 BUILD = testing.BUILD
 PROGRAMS = ("tallyd", "tallyctl", "tallysim", "tallycerts")
 

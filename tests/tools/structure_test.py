@@ -55,7 +55,8 @@ SIM_LAYERS = """
     programs/process programs/process/debugger
     programs/findings programs/models programs/config programs/search programs/story
     programs/runners programs/machines programs/nodes programs/clients programs
-    cli/output cli/runner cli/flags cli/commands cli/sweep cli api api/testing api/simulator""".split()
+    cli/output cli/runner cli/flags cli/commands cli/sweep cli
+    api api/testing api/simulator""".split()
 # Headers that other projects include keep their paths, but belong to the layer of their code.
 HOME_OF = {
     "sim/checker/calls.h": "sim/checker/objects/",
@@ -432,12 +433,14 @@ BAD = [
     ("sim/world/a.cpp", '#include "core/raft/members.h"', ["include-direction"]),
     ("sim/world/a.cpp", '#include "sim/raft/raft_host.h"', ["include-direction"]),
     ("sim/programs/a.cpp", '#include "sim/raft/raft_host.h"', ["include-direction"]),
-    ("sim/programs/models/a.cpp", '#include "sim/programs/process/machine.h"', ["include-direction"]),
+    ("sim/programs/models/a.cpp", '#include "sim/programs/process/machine.h"',
+     ["include-direction"]),
     ("sim/programs/models/a.cpp", '#include "sim/programs/config/a.h"', ["include-direction"]),
     ("sim/programs/nodes/a.cpp", '#include "sim/programs/a.h"', ["include-direction"]),
     ("sim/checker/counters/a.cpp", '#include "sim/checker/jepsen.h"', ["include-direction"]),
     ("sim/checker/orders/a.cpp", '#include "sim/checker/counters/a.h"', ["include-direction"]),
-    ("sim/programs/process/files/a.cpp", '#include "sim/programs/process/kernel/kernel.h"', ["include-direction"]),
+    ("sim/programs/process/files/a.cpp", '#include "sim/programs/process/kernel/kernel.h"',
+     ["include-direction"]),
     ("sim/shrink/a.cpp", '#include "sim/report/a.h"', ["include-direction"]),
     ("sim/replay/a.cpp", '#include "sim/tally/a.h"', ["include-direction"]),
     ("sim/cli/output/a.cpp", '#include "sim/cli/runner/a.h"', ["include-direction"]),

@@ -27,7 +27,7 @@ import harness  # noqa: F401
 import bench_loads as loads
 import bench_overload
 from bench_systems import Etcd, Floor, Redis, Tally
-from bench_table import Goal, number, spread, table
+from bench_table import Goal, spread, table
 from cluster import Failure, expect
 
 # The loads for measuring INCR with redis-benchmark. Each pair is (number of connections, commands

@@ -18,7 +18,6 @@ With --raft, mutants_raft.py does the work instead.
 import argparse
 import fcntl
 import os
-import pathlib
 import subprocess
 import sys
 

@@ -38,7 +38,7 @@ run_with_bug() {  # NAME COMMAND ARGUMENT...
   fi
   [[ " ${needed[*]} " != *" --cluster "* ]] || targets+=(tallyd)
   if [[ $command == run && -z ${TALLY_BUG_HANDED_OVER:-} ]] && ! has_whole_tallysim; then
-    # As in run_tallysim(), the small program does the run if it can. Otherwise it calls ./dev again.
+    # As in run_tallysim(), the small program does the run if it can, or else calls ./dev again.
     build release tallysim_run
     export TALLY_BUG_HANDED_OVER=$name
     exec_with_bug "$name" tallysim_run "$top/dev" run "$@"

@@ -1,5 +1,5 @@
-"""Tests the simulated Linux of sim/programs/process: that it answers as the real one does, that nothing gets
-out, that runs repeat, and what its disks lose."""
+"""Tests the simulated Linux of sim/programs/process: that it answers as the real one does, that
+nothing gets out, that runs repeat, and what its disks lose."""
 
 import os
 import pathlib
@@ -9,15 +9,14 @@ import resource
 import select
 import socket
 import subprocess
-import sys
 import tempfile
 import textwrap
 import time
 import unittest
 
-HERE = pathlib.Path(__file__).resolve().parent
 import testing
 
+HERE = pathlib.Path(__file__).resolve().parent
 PROGRAMS = testing.BUILD / "tests"
 PYTHON = ["/usr/bin/python3", "-BSu"]
 # What we refuse on purpose cannot be compared. sync() would wait for all real disks.
