@@ -78,7 +78,7 @@ RecordBody read_record_body(std::string_view bytes, const RecordBodyOptions& opt
   if (trimmed(json).empty()) return refuse("the body is empty");
   dom::parser parser;
   dom::element top;
-  if (parser.allocate(json.size(), kRecordBodyDepthMax + 1) != simdjson::SUCCESS ||
+  if (parser.allocate(json.size(), kRecordBodyDepthMax) != simdjson::SUCCESS ||
       parser.parse(json).get(top) != simdjson::SUCCESS) {
     // simdjson's words differ between its versions, so they must not reach a simulated run.
     return refuse("the body is not valid JSON in UTF-8, is nested too deep, or has a huge number");

@@ -71,6 +71,7 @@ def far_sums(count):
     values.
     """
     operations = [unknown(i, 1, 0, (-1) ** i * 1000003 * (i + 1)) for i in range(count)]
+    operations[0]["delta"] += 1  # a common divisor would refute the read without a search
     return operations + [get(count, 1, 1, 2, 500)]
 
 

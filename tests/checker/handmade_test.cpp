@@ -209,6 +209,7 @@ TEST(CheckerHandMade, RunningOutOfMemoryGivesUnknownAndSaysWhy) {
     history.push_back(parse_history("amb+1 [0")[0]);
     history.back().delta = (i % 2 == 0 ? 1 : -1) * 1'000'003 * (i + 1);
   }
+  history.front().delta += 1;  // a common divisor would refute the read without a search
   history.push_back(parse_history("get->500 [1,2]")[0]);
   for (size_t i = 0; i < history.size(); ++i) history[i].client = i;
   for (const uint64_t kilobytes : {1u, 16u, 256u, 4096u}) {
