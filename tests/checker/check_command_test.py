@@ -17,7 +17,7 @@ import tempfile
 import time
 import unittest
 
-from servers.wrapping import unwrapped
+from wrapping import unwrapped
 import testing
 
 TALLYSIM = testing.BIN / "tallysim"

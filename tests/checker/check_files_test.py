@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest
 
-from servers.wrapping import unwrapped
+from wrapping import unwrapped
 import testing
 
 TALLYSIM = testing.BIN / "tallysim"

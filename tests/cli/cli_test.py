@@ -27,7 +27,7 @@ import unittest
 import unittest.mock
 
 from cluster import Cluster, wait_for
-from servers.wrapping import unwrapped
+from wrapping import unwrapped
 import testing
 
 BIN = testing.BIN

@@ -3,7 +3,6 @@ system, strange answers from DNS, IPv6, an old kernel. Also tests what a service
 """
 
 import contextlib
-import functools
 import os
 import pathlib
 import shutil
@@ -22,7 +21,6 @@ BIN = testing.BIN
 
 def on_an_odd_system(test):
     """Calls `test` with the directory of the switches, and the environment that uses it."""
-    @functools.wraps(test)
     def run():
         library = testing.preload_library("odd_system")
         with tempfile.TemporaryDirectory() as switches:

@@ -104,7 +104,7 @@ TEST(RecordsServer, AcceptsBodiesAsPeopleSendThem) {
 TEST(RecordsServer, SaysWhatIsWrongWithABody) {
   const std::string deep = std::string(30'000, '[') + std::string(30'000, ']');
   const std::pair<std::string, std::string> cases[] = {
-      {R"({"labels":)" + deep + "}", "nested more than 16 deep"},
+      {R"({"labels":)" + deep + "}", "nested too deep"},
       {R"({"id":"y","labels":{}})", "not the ID in the address"},
       {R"({"label":{}})", "'label' is unknown"},
       {R"({"labels":{},"labels":{}})", "given twice"},

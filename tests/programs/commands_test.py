@@ -52,7 +52,6 @@ class CommandsTest(ClusterTest):
         for form in ("html", "jsonl", "chrome", "shiviz", "mermaid"):
             self.sim("report", capsule, "--format", form, "--out", form)
             self.assertIn("loses power", (self.folder / form).read_text("utf-8"))
-        next(self.folder.glob("timeline-*.html")).unlink()
         self.sim("report", "--sweep", ".", "--out", "all.html")
         self.assertTrue(list(self.folder.glob("timeline-*.html")))
 

@@ -65,13 +65,13 @@ class Ends(CompiledTest):
             self.assertEqual(len(found), 1, found)
             self.assertIn("two leaders", found.pop())
 
-    def test_a_stored_line_matches_unless_it_names_a_warning(self):
-        for pause, words, is_known in [("0.05", "state fail", False), ("5", "FATAL no", True)]:
-            self.shell(f"echo is up; sleep 0.4; echo state: fail; sleep {pause}; echo FATAL no; "
-                       "kill -ABRT $$", f'known: "a process ends without a cause: {words}"')
-            text = self.sim("run", "--cluster", "cluster.txtpb", "--scenario", self.story("", 6000),
-                            codes=(1,))
-            self.assertEqual("sweeps set this aside" in text, is_known, text)
+    def test_an_old_line_gets_the_line_to_write(self):
+        old = "a process ends without a cause: FATAL no"
+        self.shell("echo is up; sleep 0.4; echo FATAL no; kill -ABRT $$", f'known: "{old}"')
+        self.assertRegex(self.sweep("1..1", code=1), r'known:\s+"process: a process crashes')
+        self.outcome(f'expect {{ violation: "process" clause: "{old}" }}')
+        line = self.result["violation"]["message"].rpartition("write: ")[2]
+        self.assertEqual(self.outcome(line), "ok")
 
     def test_the_line_for_an_exit_hides_no_defect_after_the_same_error(self):
         for end, is_known in ("exit 1", True), ("kill -SEGV $$", False):

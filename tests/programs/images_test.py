@@ -103,7 +103,7 @@ class ImageTest(ContainerTest):
             ls /usr/bin/python3 2>&- || echo hidden; read line </cluster/near; echo $line
             (: >/cluster/new) 2>&- || echo fixed""", r'files { path: "/etc/conf" text: "new\n" }')
         self.assertEqual(lines, ["full", "a b moved", "new", "127.0.0.9", "hidden",
-                                 "#!/usr/bin/env python3", "fixed"])
+                                 f'"""{__doc__}"""', "fixed"])
 
     def test_a_folder_is_a_root(self):
         (self.folder / "tree").mkdir()

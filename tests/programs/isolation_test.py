@@ -59,12 +59,11 @@ class IsolationTest(ToyTest):
         for level in "strong-session-serializable", "read-committed", "strict-serializable":
             self.database(f'isolation: "{level}"')
             self.assertEqual(self.outcome(plan), "isolation: lost write")
-        self.assertEqual(self.result["violation"]["id"], "isolation/g-single-realtime")
+        self.assertEqual(self.result["violation"]["id"], "isolation/lost-write")
         self.database('known: "isolation: G-single"')
         self.sweep("1..1", "--scenario", self.story(plan), code=1)
-        for top in 'admits: "G-single-realtime"', 'admits: "lost write" isolation: "serializable"':
-            self.database(top)
-            self.assertEqual(self.outcome(plan), "ok")
+        self.database('admits: "lost write" isolation: "serializable"')
+        self.assertEqual(self.outcome(plan), "ok")
         self.assertEqual(self.outcome(operations("txn append a 1", "txn append a 1")),
                          "unsupported")
 

@@ -94,7 +94,8 @@ class Known(ToyTest):
                          "log: an item is lost")
 
     def test_the_signal_of_a_known_end_is_no_new_failure(self):
-        self.shell("[ -e f ] && kill -SEGV $$; : > f; echo is up; sleep 99", 'known: "start again"')
+        self.shell("[ -e f ] && kill -SEGV $$; : > f; echo is up; sleep 99",
+                   'known: "dash dies of the signal 11: in dash"')
         self.assertIn(", 1 known", self.sweep("1..1", "--scenario", self.story(fault("KILL", 100)),
                                               code=4))
 

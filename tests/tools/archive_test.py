@@ -49,6 +49,7 @@ class Archive(unittest.TestCase):
         self.assertTrue(any("http://" in line for line in play.stdout or ()))
         process = pathlib.Path(f"/proc/{play.pid}")
         self.assertEqual((process / "comm").read_text(), "tallysim\n")
+        variables["GCONV_PATH"] = str(self.unpacked / "lib/gconv")
         self.assertEqual((process / "environ").read_text(),
                          "".join(f"{name}={value}\0" for name, value in variables.items()))
         self.assertEqual((process / "exe").resolve().parent, self.unpacked / "bin")

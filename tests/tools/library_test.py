@@ -20,7 +20,7 @@ import urllib.request
 
 from compiler_cache import compiler_cache
 from pages_test import REAL_TIMES, commands_of, outdated, wanted_code, with_output
-from servers.wrapping import unwrapped
+from wrapping import unwrapped
 
 from cluster import free_ports, wait_for
 import testing

@@ -71,7 +71,7 @@ run_tests() {  # PRESET [NAME...] [--without NAME...]
     [[ $name != --without ]] || flag=-E
     [[ $name != --without && ! ($flag == -E && $name == *.test_*) ]] || continue
     patterns[$flag]+=${patterns[$flag]:+|}$(pattern_of_test "$name" | paste -sd'|')
-    [[ $flag == -R && $name =~ (^|\.)(test_\w+)$ ]] && keywords+=("${BASH_REMATCH[2]}" or)
+    [[ $flag == -R && $name =~ (^|\.)(test_.+)$ ]] && keywords+=("${BASH_REMATCH[2]}" or)
     [[ $flag == -E || $name == *test_* ]] || keywords+=("${name}_test.py" or)
   done
   [[ " ${keywords[*]}" != *" test_"* ]] || local -x PYTEST_ADDOPTS="-k '${keywords[*]} no_test'"

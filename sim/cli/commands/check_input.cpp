@@ -94,8 +94,8 @@ class HistoryInput {
   // Parses Tally's own format while it arrives, in blocks of whole lines.
   void read_counters(History& history) {
     if (sim::is_json_array(text_)) {
-      if (sim::has_bad_operation(text_)) return describe_error(history);
-      if (!read_rest()) return;
+      if (sim::has_bad_operation(text_) || read_rest()) parse_whole(history);
+      return;
     }
     do {
       if (!parse_block(is_at_end_, history)) return describe_error(history);
@@ -127,12 +127,16 @@ class HistoryInput {
     return true;
   }
 
+  void parse_whole(History& history) {
+    if (!sim::parse_history(text_, name_, history, result_.error)) return;
+    if (const std::string error = sim::validate_history(history); !error.empty()) fail(error);
+  }
+
   // Called when the input has turned out to be invalid. Parses the whole text again to find the
   // line with the mistake, and describes the mistake.
   void describe_error(History& history) {
-    if (!sim::parse_history(text_, name_, history, result_.error)) return;
-    const std::string error = sim::validate_history(history);
-    fail(error.empty() ? "has an empty line of more than 1 MB" : error);
+    parse_whole(history);
+    if (result_.ok()) fail("has an empty line of more than 1 MB");
   }
 
   const int descriptor_;

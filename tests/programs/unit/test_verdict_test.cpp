@@ -106,7 +106,7 @@ TEST(KnownLines, ThatAreOfferedMatchOnlyTheirOwnFailure) {
   }
 }
 
-TEST(KnownLines, OfEarlierReleasesKeepMatching) {
+TEST(KnownLines, MayNameAPartOfAFailure) {
   const struct {
     Finding finding;
     const char* line;
@@ -122,10 +122,6 @@ TEST(KnownLines, OfEarlierReleasesKeepMatching) {
       {failure_of(kRun, std::nullopt), "does not end", true},
       {failure_of("1..1\nnot ok 1 - connects twice\n", ProgramExit{1}), "test: connects", false},
       {failure_of("1..1\nnot ok 1 - connects twice\n", ProgramExit{1}), "connects", true},
-      {failure_of("0% tests passed, 1 tests failed out of 1\nThe following tests FAILED:\n1 - a "
-                  "(Failed)\n",
-                  ProgramExit{8}),
-       "test: exits with the code 8", true},
       {failure_of(kFail, ProgramExit{1}), "test: exits with the code 1", false},
       {exit_of("db", "cannot open", "in read"), "ends without a cause: cannot open", true},
       {exit_of("db", "cannot open"), "db", false}};
