@@ -66,6 +66,11 @@ class Archive(unittest.TestCase):
         (self.home / "link").symlink_to(self.unpacked / "bin/tallysim")
         self.assertIn("verdict ok", output_of(self.home / "link", "run", "--scenario", "figure-8"))
 
+    def test_it_reads_utf16(self) -> None:
+        (self.home / "wide.txtpb").write_text("params { duration_ms: 100 }", "utf-16")
+        self.assertIn("verdict ok",
+                      output_of(self.unpacked / "bin/tallysim", "run", self.home / "wide.txtpb"))
+
     def test_its_manual_links_only_to_what_it_has(self) -> None:
         links = [page.parent / target for page in self.unpacked.glob("**/*.md")
                  for target in re.findall(r"\]\(([^\s()#:]+)[#)]", page.read_text("utf-8"))]

@@ -129,6 +129,12 @@ class Configuring(InFolder):
             self.assertIn("/tally_core.dir/", commands)
             self.assertEqual(re.findall(rf"/tally_({unwanted})\.dir/", commands), [], layer)
 
+    def test_one_option_leaves_real_programs_out(self):
+        self.configure("-DTALLY_TESTS=ON", "-DTALLY_PROGRAMS=OFF")
+        commands = self.call("ninja", "-t", "commands", "all")
+        self.assertIn("-DTALLY_WITHOUT_PROGRAMS", commands)
+        self.assertFalse(re.findall(r"tally_pro(?:grams|cess)|libdw|Zydis|libarchive", commands))
+
     def test_one_error_names_all_missing_libraries(self):
         said = self.configure("-DCMAKE_DISABLE_FIND_PACKAGE_fmt=ON",
                               "-DCMAKE_DISABLE_FIND_PACKAGE_CLI11=ON", code=1)

@@ -1,6 +1,7 @@
 """Tests Tally as a part of another CMake project, with add_subdirectory() and FetchContent.
 
-With --build, also compiles all libraries in that project, and runs the example. That takes minutes.
+With TALLY_BUILD_SUBPROJECT, also compiles all libraries in that project, and runs the example and
+tallysim. That takes minutes.
 """
 
 import json
@@ -70,3 +71,8 @@ class Subproject(unittest.TestCase):
             run("cmake", "--build", self.build, "--parallel", os.cpu_count())
             run(self.build / "locksim", "sweep", "--seeds", "1..20")
             self.assertIn("lockd: Tally", run(self.build / "lockd", "--version"))
+            run("cmake", "--build", self.build, "--parallel", os.cpu_count(), "-t", "tallysim")
+            tallysim = self.build / "_deps/tally-build/bin/tallysim"
+            run(tallysim, "sweep", "--seeds", "1..20")
+            with self.assertRaisesRegex(AssertionError, "built with -DTALLY_PROGRAMS=ON"):
+                run(tallysim, "run", "--cluster", TOP / "examples/servers/redis/cluster.txtpb")
