@@ -1,4 +1,4 @@
-"""Tests what `run` and `explain` tell about a run. With --rewrite, writes the golden files."""
+"""Tests what `run` and `explain` tell about a run. TALLY_REWRITE writes the golden files."""
 
 import os
 import pathlib

@@ -202,7 +202,7 @@ def with_output(text, label, commands, outputs, unsteady):
 
 
 def outdated(page, real):
-    """Returns how the page differs from its text `real`, or "". With --rewrite, writes that."""
+    """Returns how the page differs from its text `real`, or "". TALLY_REWRITE writes that."""
     difference = "".join(difflib.unified_diff(page.read_text("utf-8").splitlines(True),
                                               real.splitlines(True), page.name, "today", n=1))
     if not difference or not REWRITES:

@@ -4,7 +4,7 @@ For the counter, that is all except commits and real times. Runs of real program
 computer too, so for your-server.md and Redis it is the words without the numbers and the lanes, and
 for etcd/watch.md the broken rule. That page takes a minute, and is run only if it is named.
 
-With --rewrite, as in `./dev tutorial`, writes today's seed, output and picture into the pages.
+In `./dev tutorial`, writes today's seed, output and picture into the pages.
 
 The commands run in a directory that has only the examples, the patch and the file that it changes.
 There, ./dev compiles nothing, but takes the program that the build has made from this content of

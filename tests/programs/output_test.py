@@ -1,4 +1,4 @@
-"""Tests the text that tallysim prints for people. With --rewrite, writes the golden files."""
+"""Tests the text that tallysim prints for people. TALLY_REWRITE writes the golden files."""
 
 import os
 import pathlib
