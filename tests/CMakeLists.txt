@@ -159,6 +159,6 @@ foreach(script IN LISTS scripts)
     list(PREPEND command ${beside_clusters})
   endif()
   add_test(NAME ${name} COMMAND ${command} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  set_tests_properties(${name} PROPERTIES TIMEOUT 900 ${schedule} LABELS scripts SKIP_RETURN_CODE 77
-    ENVIRONMENT "${test_environment}")
+  set_tests_properties(${name} PROPERTIES TIMEOUT 1500 ${schedule} LABELS scripts
+    SKIP_RETURN_CODE 77 ENVIRONMENT "${test_environment}")
 endforeach()

@@ -21,8 +21,8 @@ ShrinkResult Shrinker::run(const std::string& expected, const std::function<void
     result.error =
         fmt::format("the verdict of the run is {}, so there is no failure to shrink", found);
   } else if (!expected.empty() && !ends_as(best_result_, expected)) {
-    result.error =
-        fmt::format("the run fails with '{}', not with the expected '{}'", found, expected);
+    result.error = fmt::format("the run fails with '{}', not with the expected '{}'{}", found,
+                               expected, renaming_advice(best_result_, expected));
   }
   if (!result.error.empty()) return result;
   name_steps(best_result_.record);

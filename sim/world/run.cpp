@@ -4,6 +4,7 @@
 #include <array>
 
 #include "sim/plan/failure_id.h"
+#include "sim/plan/text_format.h"
 
 namespace tally::sim {
 namespace {
@@ -47,6 +48,16 @@ bool learn_spins(const RunResult& result, RunSpec& spec) {
     return false;
   spec.spins = result.test->spins;
   return true;
+}
+
+std::string renaming_advice(const RunResult& result, std::string_view expected) {
+  if (!result.violation ||
+      !expected.starts_with(fingerprint(Violation{result.violation->oracle, "", {}})))
+    return {};
+  Expect line;
+  line.set_clause(result.violation->clause);
+  return ". If an earlier release has named this failure so, write in the file: " +
+         print_line(line);
 }
 
 bool ends_as(const RunResult& result, std::string_view expected) {

@@ -261,7 +261,9 @@ std::optional<RunResult::Verdict> verdict_named(std::string_view name);
 std::string fingerprint(const RunResult& result);
 // If `result` is spoilt by a spin that `spec` does not know, adds that, and returns true.
 bool learn_spins(const RunResult& result, RunSpec& spec);
-// Returns true if the run has ended as this fingerprint says, which any release may have made.
+// Returns true if the run has ended as this fingerprint says.
 bool ends_as(const RunResult& result, std::string_view expected);
+// If it has not, but the oracle is the same, returns a sentence to append to the complaint.
+std::string renaming_advice(const RunResult& result, std::string_view expected);
 
 }  // namespace tally::sim

@@ -442,7 +442,7 @@ class Terminal(unittest.TestCase):
                                        stderr=far_end, stdout=subprocess.DEVNULL)
             os.close(far_end)
             said, wanted = "", r"judging: 1\d\d of 160 operations, \d+ per second, " \
-                               r"[\d,]+ states, [\d,]+ per second, \d+ s left"
+                               r"[\d,]+ states, [\d,]+ per second\r"
             while not re.search(wanted, said):
                 said += os.read(terminal, 65536).decode()
             process.terminate()

@@ -83,7 +83,8 @@ class Costs(unittest.TestCase):
         for start, command, cause in (
                 (b"TALLYBAK", f"tallyd {node}", "offset 8 is damaged"),
                 (b"text", "tallysim dump", "neither a log file nor a snapshot"),
-                (b'[{"seq":-1},' * 100_000, "tallysim check", "(element 1 of the array)"),
+                (b'[{"seq":1,"status":1},', "tallysim check", "(element 1 of the array)"),
+                (b'[{"process":1},', "tallysim check", "huge:1: the event has no"),
                 (b"text", "tallysim merge", "zero byte"),
                 (b"text\n" * 100_000, "tallysim merge", "larger than the limit"),
                 (b"text\n" * 100_000, "tallyctl --peers 1=127.0.0.1:1 counters --remove --file",

@@ -38,7 +38,7 @@ PORT = re.compile(r"\b(?:808[1-9]|809[0-9]|638[1-9]|910[1-9])\b")
 SOURCE_PATH = re.compile(r"`((?:core|storage|net|sim|tools|tests|bench|examples|scenarios)"
                          r"/[\w/.-]+)`")
 # The first alternative skips the addresses of other projects' manuals.
-MANUAL_PATH = re.compile(r"https?://\S+|(?<!tests/)\b(docs/[\w/-]+\.\w+)(?:#([\w-]+))?")
+MANUAL_PATH = re.compile(r"https?://\S+|\b(docs/[\w/-]+\.(?!py)\w+)(?:#([\w-]+))?")
 # The programs in examples that the build does not need.
 TOOL = re.compile(r"\b(?:redis-server|redis-cli|curl|go(?= test))\b")
 NAMED_PAGES = os.environ.get("TALLY_PAGE", "").split()

@@ -66,12 +66,16 @@ class Ends(CompiledTest):
             self.assertIn("two leaders", found.pop())
 
     def test_an_old_line_gets_the_line_to_write(self):
-        old = "a process ends without a cause: FATAL no"
-        self.shell("echo is up; sleep 0.4; echo FATAL no; kill -ABRT $$", f'known: "{old}"')
-        self.assertRegex(self.sweep("1..1", code=1), r'known:\s+"process: a process crashes')
-        self.outcome(f'expect {{ violation: "process" clause: "{old}" }}')
+        old = "a server does not start again: FATAL no"
+        self.shell("[ -e f ] && echo FATAL no && kill -ABRT $$; : > f; echo is up; sleep 99",
+                   f'known: "{old}"')
+        kill = fault("KILL", 100)
+        said = " ".join(self.sweep("1..1", "--scenario", self.story(kill), code=1).split())
+        self.assertIn('known: "process: a process crashes', said)
+        self.assertIn(f'known: "{old}" may need', said)
+        self.outcome(kill + f'expect {{ violation: "process" clause: "{old}" }}')
         line = self.result["violation"]["message"].rpartition("write: ")[2]
-        self.assertEqual(self.outcome(line), "ok")
+        self.assertEqual(self.outcome(kill + line), "ok")
 
     def test_the_line_for_an_exit_hides_no_defect_after_the_same_error(self):
         for end, is_known in ("exit 1", True), ("kill -SEGV $$", False):

@@ -203,7 +203,7 @@ class StoriesTest(ClusterTest):
                          "process: a process crashes: panic entry of is missing: on node.sh")
         self.assertEqual(entry["fingerprint"], same["fingerprint"])
         self.assertNotEqual(entry["fingerprint"], vote["fingerprint"])
-        self.assertEqual({vote["id"], entry["id"]}, {"process/a-server-does-not-start-again"})
+        self.assertEqual({vote["id"], entry["id"]}, {"process/a-process-crashes"})
 
     def test_a_silent_crash_is_not_blamed_on_an_earlier_error(self):
         self.script("echo error: no peer; sleep 0.5; kill -SEGV $$")

@@ -241,6 +241,16 @@ def test_capsules_and_scenarios_of_cluster_files_run():
         expect(result["verdict"] == "ok" or result["violation"]["oracle"] == "expectation", result)
 
 
+def check_advice(capsule):
+    """Checks that a capsule with an old name for its failure is told the line that repairs it."""
+    with tempfile.TemporaryDirectory() as folder:
+        copy = shutil.copytree(capsule.parent, pathlib.Path(folder, "copy")) / capsule.name
+        said = run(BINARIES / "tallysim", "replay", copy, codes=(4,)).stdout
+        line = re.search(r'in the file: (clause: ".*?")', " ".join(said.split()))[1]
+        copy.write_text(re.sub(r"(?m)^clause: .*", line, copy.read_text("utf-8")), "utf-8")
+        expect(last_result("replay", copy)["outcome"] == "reproduced", line)
+
+
 @testing.needs("redis-server")
 def test_cluster_files_with_other_promises_fail_before_the_same_judge():
     for release in releases_with_cluster_files("promises"):
@@ -250,6 +260,9 @@ def test_cluster_files_with_other_promises_fail_before_the_same_judge():
             expect(replayed["fingerprint"].startswith(f"{oracle}: "), replayed)
             # The run of a seed may change, so that an operation misses the kill.
             result = last_result("run", "--scenario", release / f"promises/{name}-shrunken.txtpb")
+            if release != last_release() and "write: expect" in str(result["violation"]):
+                check_advice(release / f"promises/{name}.capsule")
+                continue
             expect(f"as expected: {oracle}: " in result["reason"] if result["verdict"] == "ok"
                    else name != "life" and result["violation"]["oracle"] == "expectation", result)
 

@@ -67,7 +67,7 @@ class Archive(unittest.TestCase):
         self.assertIn("verdict ok", output_of(self.home / "link", "run", "--scenario", "figure-8"))
 
     def test_it_reads_utf16(self) -> None:
-        (self.home / "wide.txtpb").write_text("params { duration_ms: 100 }", "utf-16")
+        (self.home / "wide.txtpb").write_text("params { duration_ms: 2000 }", "utf-16")
         self.assertIn("verdict ok",
                       output_of(self.unpacked / "bin/tallysim", "run", self.home / "wide.txtpb"))
 

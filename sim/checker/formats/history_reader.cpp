@@ -79,6 +79,7 @@ class LineReader {
       return !binary.empty() ? binary
                              : "the line is longer than 1 MB; write one operation per line";
     }
+    if (line.empty()) return "found a comma too many";
     operation_ = &operation;
     ondemand::document document;
     ondemand::object object;
@@ -115,7 +116,8 @@ class LineReader {
       if (!wrong.empty()) return wrong;
     }
     if (document.current_location().error() != simdjson::OUT_OF_BOUNDS) {
-      return "unexpected text after the JSON object; write one operation per line";
+      return "unexpected text after the JSON object; write one operation per line, or commas "
+             "between those of an array";
     }
     operation.has_value = operation.status != Operation::Status::kOk || (seen_ & bit(kValue)) != 0;
     return check_operation();
@@ -353,12 +355,15 @@ template <class Visit>
 bool for_each_element(std::string_view text, uint64_t& line, Visit visit) {
   line = 1;
   size_t counted = 0;
+  const auto go_to = [&](size_t place) {
+    for (; counted < place; ++counted)
+      line += text[counted] == '\n' || (text[counted] == '\r' && text[counted + 1] != '\n') ? 1 : 0;
+  };
   size_t end = text.find('[');
   while (text[end] != ']') {
     const size_t begin = text.find_first_not_of(kWhiteSpace, end + 1);
     if (begin == text.npos) return false;
-    for (; counted < begin; ++counted)
-      line += text[counted] == '\n' || (text[counted] == '\r' && text[counted + 1] != '\n') ? 1 : 0;
+    go_to(begin);
     const bool is_empty = text[end] == '[' && text[begin] == ']';
     end = end_of_element(text, begin);
     const std::string_view element = text.substr(begin, end - begin);
@@ -366,7 +371,9 @@ bool for_each_element(std::string_view text, uint64_t& line, Visit visit) {
     if (!is_empty && !visit(element)) return true;
     if (end == text.npos) return false;
   }
-  return text.find_first_not_of(kWhiteSpace, end + 1) == text.npos;
+  const size_t more = text.find_first_not_of(kWhiteSpace, end + 1);
+  if (more != text.npos) go_to(more);
+  return more == text.npos;
 }
 
 // The same for a history in either form. Each operation is followed by simdjson's padding.

@@ -49,6 +49,7 @@ class EventReader {
       choose_times();
       number_processes();
     }
+    result_.last_offset = offset_;
     return std::move(result_);
   }
 

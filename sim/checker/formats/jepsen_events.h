@@ -52,6 +52,7 @@ struct JepsenOps {
   TimeUnit unit = TimeUnit::kNanosecond;  // of Moment::time
   std::string error;                      // if not empty, the text is not valid
   int64_t error_line = 0;
+  size_t last_offset = 0;        // where the last event or line that was read begins
   int64_t transaction_line = 0;  // of the first event that is one, or 0
   std::string_view format;
   std::vector<std::string> meanings;  // what was assumed about the events of transactions

@@ -14,6 +14,7 @@
 #include "core/text.h"
 #include "core/user_text.h"
 #include "sim/checker/formats/history_reader.h"
+#include "sim/checker/formats/jepsen_events.h"
 
 namespace tally::tools {
 namespace {
@@ -39,7 +40,7 @@ class HistoryInput {
     convert_to_utf8();
     if (!result_.ok()) return std::move(result_);
     if (sim::is_jepsen_history(text_)) {
-      if (!read_rest()) return std::move(result_);
+      if (!has_bad_first_events() && !read_rest()) return std::move(result_);
       progress_.set_input_bytes(text_.size());
       return sim::read_jepsen(text_, name_, options, [&](uint64_t line_count, uint64_t read_bytes) {
         progress_.update(line_count, read_bytes);
@@ -73,6 +74,16 @@ class HistoryInput {
     if (text_.size() > kFileBytesMax) fail(kTooLarge);
     is_at_end_ = got <= 0;
     return !is_at_end_;
+  }
+
+  // An event has at most 16 MB, so an error in the first megabyte does not depend on what follows.
+  bool has_bad_first_events() {
+    constexpr size_t kMegabyte = size_t{1} << 20;
+    while (text_.size() < 18 * kMegabyte && read_some()) {
+    }
+    if (is_at_end_) return false;
+    const sim::checker::JepsenOps first = sim::checker::read_jepsen_ops(text_, {});
+    return !first.error.empty() && first.last_offset < kMegabyte && first.transaction_line == 0;
   }
 
   bool read_rest() {

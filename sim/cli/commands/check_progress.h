@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <mutex>
 #include <string>
+#include <utility>
 
 #include "core/text.h"
 
@@ -72,7 +73,9 @@ class CheckProgress {
       text += fmt::format(", {} states, {} per second", with_commas(state_count_),
                           rate_of(state_count_));
     }
-    if (judged_count_ > 0) text += time_left(seconds, judged_count_, operation_count_);
+    // Nobody knows how long a search stays at one operation.
+    if (std::exchange(shown_count_, judged_count_) < judged_count_)
+      text += time_left(seconds, judged_count_, operation_count_);
     show(text);
   }
 
@@ -102,6 +105,7 @@ class CheckProgress {
   // time.
   std::mutex mutex_;
   uint64_t judged_count_ = 0;
+  uint64_t shown_count_ = 0;
   uint64_t state_count_ = 0;
   const bool on_terminal_;
   const Clock::time_point began_ = Clock::now();

@@ -361,9 +361,10 @@ std::string outcome_text(ReplayOutcome outcome, const sim::Divergence& divergenc
     case ReplayOutcome::kDiverged: break;
   }
   if (!result.is_ok()) {
-    return fmt::format("diverged: this run ends with '{}', but the recorded run ended with '{}'{}",
-                       fingerprint(result), fingerprint(capsule),
-                       differs.empty() ? "" : "; " + differs);
+    return fmt::format(
+        "diverged: this run ends with '{}', but the recorded run ended with '{}'{}{}",
+        fingerprint(result), fingerprint(capsule), differs.empty() ? "" : "; " + differs,
+        renaming_advice(result, fingerprint(capsule)));
   }
   if (result.test) {
     return fmt::format(

@@ -209,6 +209,10 @@ std::string excused_rows(const sim::SweepRecord& record) {
       notes.items.push_back("a violation of " + name + ", as the scenario expects");
   }
   const auto is_unused = [](const auto& one) { return one.second == 0; };
+  // It may have the wording of an earlier release, which a failure above now lacks.
+  const auto unused = std::ranges::find_if(record.known, is_unused);
+  if (unused != record.known.end() && record.failed_count() > 0)
+    notes.items.push_back(known_line(unused->first) + " may need the wording of a failure above");
   notes.add(std::ranges::count_if(record.known, is_unused), "`known` line", " set no run aside");
   if (record.remarks.size() <= kListedMax)
     return labelled("note", notes.text("; ")) + remark_rows(record.remarks);
