@@ -76,14 +76,18 @@ class HistoryInput {
     return !is_at_end_;
   }
 
-  // An event has at most 16 MB, so an error in the first megabyte does not depend on what follows.
+  // An event has at most 16 MB. So an early error that 17 MB do not cure is not caused by the cut.
   bool has_bad_first_events() {
-    constexpr size_t kMegabyte = size_t{1} << 20;
-    while (text_.size() < 18 * kMegabyte && read_some()) {
+    constexpr size_t kEarlyBytes = size_t{1} << 18;
+    for (const size_t size : {2 * kEarlyBytes, size_t{17} << 20}) {
+      while (text_.size() < size && read_some()) {
+      }
+      if (is_at_end_) return false;
+      const sim::checker::JepsenOps first = sim::checker::read_jepsen_ops(text_, {});
+      if (first.error.empty() || first.last_offset >= kEarlyBytes || first.transaction_line != 0)
+        return false;
     }
-    if (is_at_end_) return false;
-    const sim::checker::JepsenOps first = sim::checker::read_jepsen_ops(text_, {});
-    return !first.error.empty() && first.last_offset < kMegabyte && first.transaction_line == 0;
+    return true;
   }
 
   bool read_rest() {
