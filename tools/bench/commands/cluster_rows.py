@@ -41,8 +41,8 @@ class Nodes(Tally):
         """The client counts if `work` returns its cost."""
         self.forget_peaks()
         before = self.cpu_seconds()
-        client = work()
-        client = client if isinstance(client, Cost) else Cost(0, 0)
+        result = work()
+        client = result if isinstance(result, Cost) else Cost(0, 0)
         return Cost(client.cpu_seconds + self.cpu_seconds() - before,
                     max(client.megabytes, self.peak_megabytes()))
 
@@ -106,10 +106,12 @@ def records(scale: int) -> Rows:
         wait_for(lambda: cluster.ctl("rebalance", code=None).returncode == 0, "leaders")
         cluster.wait_equal()
 
-        def ask(method: str, path: str, body: object = None) -> None:
-            connection.request(method, f"/v1/tables/hosts/records{path}", body and json.dumps(body))
+        def ask(method: str, path: str, body: object = None) -> int:
+            text = json.dumps(body) if body else None
+            connection.request(method, f"/v1/tables/hosts/records{path}", text)
             answer = connection.getresponse()
             expect(answer.status in (200, 201), answer.read())
+            return answer.status
 
         racks = [random.randrange(100) for _ in range(count)]
         yield "HTTP PUT, one at a time", size, nodes.cost_with(lambda: [

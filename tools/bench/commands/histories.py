@@ -73,7 +73,8 @@ def counter(count: int, deltas: Sequence[int]) -> list[dict[str, Any]]:
 
 def register(count: int) -> str:
     """Five clients read and write, and each operation takes effect when it returns."""
-    lines, value = [], "nil"
+    lines: list[str] = []
+    value = "nil"
     running: dict[int, str] = {}
     while len(lines) < 2 * count:
         client = random.randrange(5)
