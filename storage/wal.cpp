@@ -440,8 +440,14 @@ void Wal::on_segment_done(DiskToken token, DiskStatus status) {
 // entries a snapshot may cover. So the node must compact its log before the disk is full.
 void Wal::measure_room() {
   constexpr uint64_t kSegmentsAhead = 3;
-  is_short_of_room_ =
-      disk_.free_bytes() < kSegmentsAhead * file_bytes_ + 2 * snapshots_.newest_bytes();
+  const uint64_t needed_bytes = kSegmentsAhead * file_bytes_ + 2 * snapshots_.newest_bytes();
+  const uint64_t free_bytes = disk_.free_bytes();
+  is_short_of_room_ = free_bytes < needed_bytes;
+  // The headers of small batches can take the other half of a segment.
+  const uint64_t per_segment =
+      (SegmentLayout(file_bytes_).capacity() - segment_reserve_bytes(config_.segment_bytes)) / 2;
+  const uint64_t spare_bytes = free_bytes - std::min(free_bytes, needed_bytes);
+  uncommitted_bytes_max_ = per_segment * (1 + spare_bytes / file_bytes_);
 }
 
 void Wal::retry_if_room() {

@@ -104,6 +104,7 @@ class Wal final : public Storage, private DiskClient {
   size_t scarce_files_between(LogIndex from, LogIndex to) const override {
     return is_short_of_room_ || is_full() ? segments_.count_ending_in(from, to) : 0;
   }
+  uint64_t uncommitted_bytes_max() const override { return uncommitted_bytes_max_; }
 
   // Describes the damage that recover() has found, also if it needed no repair or is repaired by
   // now. Empty if there was none. An unfinished write is no damage.
@@ -239,7 +240,9 @@ class Wal final : public Storage, private DiskClient {
   bool waits_for_room_ = false;
   // True while that call is repeated. The disk counts as full until it has succeeded.
   bool is_retrying_ = false;
-  bool is_short_of_room_ = false;  // when the current segment was opened
+  // These two were measured when the current segment was opened.
+  bool is_short_of_room_ = false;
+  uint64_t uncommitted_bytes_max_ = UINT64_MAX;
 };
 
 }  // namespace tally

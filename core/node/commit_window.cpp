@@ -32,6 +32,10 @@ uint64_t CommitWindow::first_size() const {
       kSizeMin, 2 * entries_per_append(config_.raft, kUsualEntryBytes) * load_of(kUsualEntryBytes));
 }
 
+void CommitWindow::set_disk_room(uint64_t bytes) {
+  disk_room_ = std::max(bytes, 2 * load_of(kUsualEntryBytes));
+}
+
 void CommitWindow::after_step(Time now, Term term, const Log& log, LogIndex commit_index) {
   proposed_load_ = 0;
   if (std::exchange(term_, term) != term) {

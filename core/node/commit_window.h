@@ -7,6 +7,7 @@
 // limit.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 
@@ -28,11 +29,13 @@ class CommitWindow {
 
   // Returns true if the leader may add a command to its log.
   bool has_room(Time now) const {
-    return load_ + proposed_load_ < size_ &&
+    return load_ + proposed_load_ < std::min(size_, disk_room_) &&
            (timed_load_ == 0 || now - timed_since_ < config_.request_timeout / 2);
   }
   // An entry of this size goes into the next step of Raft.
   void on_proposed(uint64_t bytes) { proposed_load_ += load_of(bytes); }
+  // See Storage::uncommitted_bytes_max().
+  void set_disk_room(uint64_t bytes);
   // Call this after each step of Raft. `term` is 0 if the node does not lead.
   void after_step(Time now, Term term, const Log& log, LogIndex commit_index);
 
@@ -48,6 +51,7 @@ class CommitWindow {
   const NodeConfig& config_;
   Term term_;
   uint64_t size_ = kSizeMin;
+  uint64_t disk_room_ = kSizeMax;
   // The loads of the entries after `committed_`, whatever their terms, and their sum.
   LogIndex committed_;
   std::deque<uint64_t> loads_;

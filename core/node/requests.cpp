@@ -438,6 +438,7 @@ void Requests::fail_old_leader_requests() {
 void Requests::handle_raft_output(const Output& output) {
   const Raft& raft = *node_.raft;
   // If the state machine is slower than the disks, the window must wait for it.
+  window_.set_disk_room(node_.storage.uncommitted_bytes_max());
   window_.after_step(node_.now, raft.is_leader() ? raft.term() : Term(0), raft.log(),
                      node_.has_backlog ? std::max(window_.committed(), node_.state.applied_index())
                                        : raft.commit_index());

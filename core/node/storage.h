@@ -162,6 +162,9 @@ class Storage {
   // If the disk is full or soon will be, returns how many more files compact(`to`) would free than
   // compact(`from`). Returns 0 while there is plenty of room.
   virtual size_t scarce_files_between(LogIndex /*from*/, LogIndex /*to*/) const { return 0; }
+  // How many bytes of uncommitted entries the disk can spare. No snapshot can free their room, so
+  // a majority whose disks they have filled could neither commit them nor store a vote.
+  virtual uint64_t uncommitted_bytes_max() const { return UINT64_MAX; }
 };
 
 }  // namespace tally

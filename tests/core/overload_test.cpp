@@ -100,6 +100,16 @@ TEST_F(CommitWindowTest, ShrinksBelowOnePipelineIfEachRoundCarriesOneAppend) {
   EXPECT_GT(settle(0s, 1ms), 200ms) << "it grows again";
 }
 
+TEST_F(CommitWindowTest, AScarceDiskLimitsItToTwoEntries) {
+  data_ = Bytes(std::string(64, 'x'));
+  window_.set_disk_room(0);
+  for (const bool has_room : {true, false}) {
+    append(Term(2));
+    step();
+    EXPECT_EQ(window_.has_room(now_), has_room);
+  }
+}
+
 TEST_F(CommitWindowTest, EntriesOfOlderTermsCount) {
   for (int i = 0; i < 100; ++i) append(Term(1));
   step();
