@@ -35,6 +35,11 @@ void Ticks::propose_if_due() {
 }
 
 void Ticks::handle_raft_output(const Output& output) {
+  // Other members have another pace.
+  if (node_.raft->members_index() > node_.raft->commit_index()) {
+    timed_since_ = kNever;
+    round_times_ = {};
+  }
   for (const Output::Accepted& accepted : output.accepted) {
     if (accepted.context != kTickContext) continue;
     newest_ = accepted.index;
