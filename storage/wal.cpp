@@ -447,6 +447,7 @@ void Wal::measure_room() {
   const uint64_t per_segment =
       (SegmentLayout(file_bytes_).capacity() - segment_reserve_bytes(config_.segment_bytes)) / 2;
   const uint64_t spare_bytes = free_bytes - std::min(free_bytes, needed_bytes);
+  CHECK(per_segment > 0 && per_segment < file_bytes_, "the reserve leaves no room for entries");
   uncommitted_bytes_max_ = per_segment * (1 + spare_bytes / file_bytes_);
 }
 

@@ -35,11 +35,6 @@ void Ticks::propose_if_due() {
 }
 
 void Ticks::handle_raft_output(const Output& output) {
-  // Other members have another pace.
-  if (node_.raft->members_index() > node_.raft->commit_index()) {
-    timed_since_ = kNever;
-    round_times_ = {};
-  }
   for (const Output::Accepted& accepted : output.accepted) {
     if (accepted.context != kTickContext) continue;
     newest_ = accepted.index;
@@ -47,7 +42,9 @@ void Ticks::handle_raft_output(const Output& output) {
     timed_ = newest_;
     timed_since_ = node_.now;
   }
-  if (!node_.raft->is_leader()) {
+  // Other members have another pace.
+  const bool members_change = node_.raft->members_index() > node_.raft->commit_index();
+  if (!node_.raft->is_leader() || members_change) {
     timed_since_ = kNever;
     round_times_ = {};
   } else if (timed_since_ != kNever && is_replicated(timed_)) {

@@ -10,7 +10,6 @@
 namespace tally::sim {
 namespace {
 
-// Their oracles now tell these failures apart. So any violation of the oracle is expected instead.
 constexpr std::string_view kRetiredClauses[] = {"an undisturbed cluster does not serve its clients",
                                                 "a port serves none of its clients",
                                                 "servers that work never say that they are ready"};
@@ -20,12 +19,15 @@ void migrate_note(std::string& name) {
 }
 
 void migrate_expect(Expect& expect) {
-  if (std::ranges::count(kRetiredClauses, expect.clause()) > 0) expect.clear_clause();
   for (std::string& name : *expect.mutable_seen()) migrate_note(name);
   for (std::string& name : *expect.mutable_never_seen()) migrate_note(name);
 }
 
 }  // namespace
+
+bool is_retired_clause(std::string_view clause) {
+  return std::ranges::count(kRetiredClauses, clause) > 0;
+}
 
 void migrate_values(google::protobuf::Message& message) {
   if (auto* expect = dynamic_cast<Expect*>(&message)) return migrate_expect(*expect);

@@ -14,6 +14,7 @@
 #include "sim/plan/fault_kinds.h"
 #include "sim/plan/levels.h"
 #include "sim/plan/lifetime_operations.h"
+#include "sim/plan/migration.h"
 #include "sim/plan/oracle_list.h"
 #include "sim/plan/params.h"
 #include "sim/plan/plan.h"
@@ -52,6 +53,7 @@ std::string violation_error(const Expect& expect) {
     const std::string clause =
         current_clause(oracle.name, without_symptom(oracle.name, expect.clause()));
     if (std::find(clauses.begin(), clauses.end(), clause) != clauses.end()) return {};
+    if (is_retired_clause(clause)) return {};
     return fmt::format("expect.clause '{}' is not a clause of oracle {} (use one of: {})",
                        expect.clause(), oracle.name, fmt::join(clauses, "; "));
   }
