@@ -339,11 +339,16 @@ void SimTcp::vanish(TcpSocket socket, TcpStatus error) {
   if (remote.state == End::State::kOpen && !remote.is_closed) leave_alone(other(socket));
 }
 
-// The other end is gone without a word. Unasked, Linux repeats only its opening, and probes only a
-// full stream. In all other cases, the connection stays half-open until the program sends.
+// The other end is gone without a word. Unasked, Linux repeats only its opening and bytes that were
+// not acknowledged, and probes only a full stream. In all other cases, the connection stays
+// half-open until the program sends.
 void SimTcp::leave_alone(TcpSocket socket) {
   const End& own = end(socket);
-  if (own.options.probes_vanished_peer || own.is_full || own.state == End::State::kConnecting) {
+  const End& remote = end(other(socket));
+  if (remote.incoming.empty() && remote.arrived_count < remote.stream.size()) {
+    schedule(socket, queue_.now() + kRepeatMax, Due::kLoneProbe);
+  } else if (own.options.probes_vanished_peer || own.is_full ||
+             own.state == End::State::kConnecting) {
     schedule(socket, queue_.now() + kLoneProbeDelay, Due::kLoneProbe);
   }
 }

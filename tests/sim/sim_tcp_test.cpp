@@ -146,6 +146,20 @@ TEST_F(SimTcpTest, AResetHitsBothEnds) {
   EXPECT_EQ(tcp_.error(accepted_), TcpStatus::kReset);
 }
 
+TEST_F(SimTcpTest, AnEndThatMissesAResetRepeatsItsUnacknowledgedBytes) {
+  network_.cut(0, 1, +1);
+  network_.cut(1, 0, +1);
+  tcp_.send(accepted_, "lost");
+  tcp_.reset_connections(0, 1);
+  wait(100);
+  network_.heal();
+  wait(200);
+  EXPECT_EQ(tcp_.error(opener_), TcpStatus::kReset);
+  EXPECT_EQ(tcp_.error(accepted_), TcpStatus::kOk);
+  wait(1100);
+  EXPECT_EQ(tcp_.error(accepted_), TcpStatus::kReset);
+}
+
 TEST_F(SimTcpTest, WithoutDescriptorsAConnectionKeepsWaiting) {
   tcp_.set_out_of_descriptors(1, true);
   tcp_.connect(0, {1, kPort});
