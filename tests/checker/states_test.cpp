@@ -132,5 +132,24 @@ TEST(CheckerDirectedSteps, EqualUnansweredIncrementsAreAppliedInOneStep) {
   EXPECT_EQ(count_solutions(11), 0u);
 }
 
+TEST(CheckerDirectedSteps, IncrementsFromOneValueToDifferentValuesAreAllTried) {
+  CounterOps ops;
+  ops.completed.push_back({.pre = 3, .post = 4, .invoke = 0, .ret = 10, .index = 0});
+  ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 20, .index = 1});
+  ops.unanswered.push_back(
+      {.delta = 3, .lower = kValueMin, .upper = kValueMax, .invoke = 0, .index = 2});
+  const CheckOptions options;
+  Budget budget(options);
+  StateSpace space(ops, budget);
+  Layer start;
+  Layer next;
+  next.clear();
+  space.add_initial_state(start);
+  space.expand_needed_unanswered(start, 0, false, next);
+  ASSERT_EQ(next.states.size(), 2u);
+  EXPECT_EQ(next.states[0].value, 4);
+  EXPECT_EQ(next.states[1].value, 5);
+}
+
 }  // namespace
 }  // namespace tally::sim::checker

@@ -597,6 +597,17 @@ TEST(ScenarioText, AnExpectationCanNameAnyRuleOfAnyOracle) {
   EXPECT_GE(clauses, 33);
 }
 
+TEST(ScenarioText, ARetiredClauseOpensAndIsNotWidenedToItsOracle) {
+  const std::string clause = "a port serves none of its clients";
+  Scenario scenario;
+  ASSERT_EQ(parse_scenario(fmt::format("expect {{ violation: 'service' clause: '{}' }}", clause),
+                           "test", scenario),
+            "");
+  RunSpec spec;
+  ASSERT_EQ(make_run_spec(scenario, 1, {}, spec), "");
+  EXPECT_EQ(spec.sought_clause, clause);
+}
+
 // ---- parameters that a user sets with the option --set
 
 TEST(SetParam, SetsByPath) {
