@@ -50,7 +50,6 @@ struct Rejected {
   // Returns true for such an increment. Its rejection is always correct, so it tells the checker
   // nothing about the counter's value.
   bool can_never_succeed() const { return accepted_low > accepted_high; }
-  bool is_rejected_at(int64_t value) const { return value < accepted_low || value > accepted_high; }
 };
 
 // An increment whose outcome the client never learned. It took effect at some time after `invoke`,

@@ -70,7 +70,6 @@ class Program {
   // Reads the lines that have no end yet.
   void flush_lines();
   void write_core(int tid, int signal) const;
-  const ProgramLog& console_log() const { return console_log_; }
   const ProgramLog& log() const { return log_; }
   const Recorder& recorder() const { return recorder_; }
   // How often it has written to its stdout or stderr.

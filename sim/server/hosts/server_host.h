@@ -87,8 +87,6 @@ class ServerHost final : public TallyHost, private GroupObserver {
   const Server& server() const { return *server_; }
   // Returns true if the process has crashed or was withdrawn, so that its beliefs mean nothing.
   bool is_cut_off() const { return is_crashing() || is_withdrawn_; }
-  // Returns true while a fault limits the room on the disk.
-  bool is_disk_limited() { return disk_.free_bytes() < UINT64_MAX / 2; }
   // Says that `peer` has received this message from this host's node.
   void on_heard(const RaftHost& peer, const Envelope& envelope);
   // Says that a fault may make the current process end with an error.
