@@ -38,8 +38,11 @@ void Monitor::on_wake() {
 void Monitor::ask(uint32_t number) {
   Question& question = questions_[number];
   // The metrics take much longer to compute than anything else in a run.
-  question.metrics.reset();
-  if (question_count_ % 64 == 11) question.metrics.emplace(host(number), machine_.env().params);
+  if (question_count_ % 64 == 11) {
+    question.metrics.emplace(host(number), machine_.env().params);
+  } else {
+    question.metrics.reset();
+  }
   question.asked_at = machine_.now();
   question.connection.emplace(machine_, number, kMetricsPort);
   question.connection->send(question.metrics ? "GET /metrics" : "GET /readyz");
