@@ -100,6 +100,10 @@ if(TALLY_XXHASH_INCLUDE)
     set(cold_options -Og)
   endif()
 endif()
+# At -O1, gcc follows too little of the control flow for these warnings, and gives false ones.
+if(cold_options STREQUAL -O1 AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  list(APPEND cold_options -Wno-maybe-uninitialized -Wno-stringop-overflow)
+endif()
 # From gcc 13 on, a header that was precompiled with -O2 fits only files with these parts of -O2.
 include(CheckCXXCompilerFlag)
 check_cxx_compiler_flag(-munroll-only-small-loops TALLY_HAS_UNROLL_OPTION)

@@ -38,11 +38,8 @@ void Monitor::on_wake() {
 void Monitor::ask(uint32_t number) {
   Question& question = questions_[number];
   // The metrics take much longer to compute than anything else in a run.
-  if (question_count_ % 64 == 11) {
-    question.metrics.emplace(host(number), machine_.env().params);
-  } else {
-    question.metrics.reset();
-  }
+  question.metrics.reset();
+  if (question_count_ % 64 == 11) question.metrics.emplace(host(number), machine_.env().params);
   question.asked_at = machine_.now();
   question.connection.emplace(machine_, number, kMetricsPort);
   question.connection->send(question.metrics ? "GET /metrics" : "GET /readyz");
