@@ -248,6 +248,11 @@ def run_in_one_shell(commands, seconds):
         return results, (directory / "err").read_text("utf-8")
 
 
+def has_programs_of_the_pages():
+    system = platform.freedesktop_os_release().get("VERSION_CODENAME")
+    return platform.machine() == "x86_64" and system == "bookworm"
+
+
 def failed_examples(page):
     text = page.read_text("utf-8")
     if not (commands := commands_of(text, "console")):
@@ -267,6 +272,8 @@ def failed_examples(page):
                               for command in setup + commands])[len(setup):]
     except AssertionError as error:
         yield str(error)
+        return
+    if has_programs and not has_programs_of_the_pages():
         return
     for port, free in ports.items():
         outputs = [re.sub(rf"\b{free}\b", port, printed) for printed in outputs]

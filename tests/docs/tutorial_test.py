@@ -13,7 +13,6 @@ the file.
 
 import base64
 import pathlib
-import platform
 import re
 import shlex
 import subprocess
@@ -21,7 +20,7 @@ import tempfile
 import unittest
 
 from pages_test import (LANES, NAMED_PAGES, NUMBERS, REAL_TIMES, REWRITES, TOP, blocks,
-                        commands_of, outdated, outputs_of, with_output)
+                        commands_of, has_programs_of_the_pages, outdated, outputs_of, with_output)
 import testing
 
 LABEL = "console tutorial"
@@ -108,11 +107,6 @@ def test_the_pages_quote_their_cluster_files():
         lines = (TOP / "examples/servers" / name).read_text("utf-8").splitlines()
         missing = [line for line in quoted.splitlines() if line not in lines]
         assert not missing, f"{page.name} quotes lines that {name} lacks: {missing}"
-
-
-def has_programs_of_the_pages():
-    system = platform.freedesktop_os_release().get("VERSION_CODENAME")
-    return platform.machine() == "x86_64" and system == "bookworm"
 
 
 def take_picture(report, picture):

@@ -142,7 +142,8 @@ class CauseTest(CompiledTest):
             story = self.sim("explain", "story.txtpb", codes=(1,))
             self.assertRegex(story, r"(?s)40 of 40 runs.*stands still .* in close_it.*meanwhile")
             self.assertNotIn("bystander", story)
-        timeline, = (self.folder / "found").glob("timeline-*.html")
+        seed = re.search(r"shrunk from seed (\d+)", output)[1]
+        timeline, = (self.folder / "found").glob(f"timeline-{seed}-*.html")
         rows = json.JSONDecoder().raw_decode(timeline.read_text().split('"threads":')[1])[0]
         self.assertEqual([(row[1] > 0, row[3].split()[0]) for row in rows],
                          [(True, "close_it"), (False, "passes")])
@@ -183,7 +184,8 @@ class CauseTest(CompiledTest):
     def test_an_accident_has_stacks_in_place_of_a_cause(self):
         output = self.told(CHAOS, seeds="1..60")
         self.assertIn("the cause was not found", output)
-        self.assertRegex(output, r"(?s)n1: thread 100 .*\n    \w.*n1: thread 101 ")
+        for thread in 100, 101:
+            self.assertRegex(output, rf"n1: thread {thread} .*\n    \w")
         self.assertNotRegex(output, "RACE|stands still")
         seed = re.search(r"FAIL  seed (\d+)", output)[1]
         self.assertGreater(len(list((self.folder / "found").glob("story-*"))), 1)

@@ -14,8 +14,8 @@ HEADERS = "".join(f"#include <{name}.h>\n" for name in (
 class CompiledTest(ToyTest):
     def compile(self, source, *flags):
         self.write("server.c", HEADERS + source)
-        subprocess.run(["gcc", "-g", "-w", "-pthread", "server.c", "-o", "server", *flags],
-                       cwd=self.folder, check=True)
+        subprocess.run(["gcc", "-g", "-w", "-pthread", "-D_GNU_SOURCE", "server.c", "-o", "server",
+                        *flags], cwd=self.folder, check=True)
 
     def compile_go(self, source):
         testing.require("go")

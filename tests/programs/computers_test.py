@@ -55,7 +55,8 @@ class ComputerTest(CompiledTest):
 
 class SameRunTest(ComputerTest):
     def test_the_imitation_refuses_what_it_should(self):
-        self.compile("""int main() {
+        self.compile("""#include <sys/personality.h>
+            int main() {
               printf("%d %m, ", personality(0x40000)), printf("%d %m, ", syscall(435, 0, 0));
               printf("%d %m", syscall(158, 0x1012, 1));
             }""")
@@ -171,13 +172,14 @@ class ProcessorTest(ComputerTest):
               PUT(sealed + 64), mprotect(sealed, 4096, 5), RUN(sealed), SAY(RUN(sealed + 2));
               for (int i = 0; i < 1000; ++i) *page = 0xc3, RUN(page);
               SAY(RUN(PUT(MAP(7, 7)))), SAY(page[71]), SAY(memcmp(sealed + 64, stub, 7)), DONE;
-            }""", "-D_GNU_SOURCE", "-zexecstack"), [MODEL] * 13 + ["1", "0"])
+            }""", "-zexecstack"), [MODEL] * 13 + ["1", "0"])
 
     def test_guards_are_invisible(self):
         self.assertEqual(self.said(r"""
             void caught() { SAY(11), DONE; }
             int main() {
-              char *page = mmap(1L << 40, 16384, 3, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0), rights[5];
+              char *page = mmap((void *)(1L << 40), 16384, 3, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+              char rights[5];
               mprotect(page + 4096, 8192, 7), mprotect(page + 12288, 4096, 5);
               RUN(PUT(page + 4096));
               FILE *maps = fopen("/proc/self/maps", "r");

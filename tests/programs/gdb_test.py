@@ -60,7 +60,8 @@ class GdbTest(CompiledTest):
                           "next", "p/d large[0]", "reverse-next", "p/d large[0]", "reverse-finish",
                           "reverse-next 3", "next 6", "p round", "reverse-continue", "p value",
                           flags=("--at", 150))
-        self.assertRegex(text, r"(?s)\$1 = 3\n.*\$2 = 2\n.*\$3 = 4\n.*No more reverse.*ld-linux")
+        self.assertRegex(text, r"(?s)\$1 = 3\n.*\$2 = 2\n.*\$3 = 4\n"
+                               r".*(No more reverse|end of recorded history).*ld-linux")
 
     def test_watches_see_string_instructions_and_system_calls(self):
         text = self.debug("set $old = large[5000]", "watch large[5000]", "reverse-continue",

@@ -44,7 +44,10 @@ def tar_of(entries):
             header = tarfile.TarInfo(name)
             for key, value in {"mode": 0o755, "size": len(content), **facts}.items():
                 setattr(header, key, value)
-            tar.addfile(header, io.BytesIO(content) if content else None)
+            if content:
+                tar.addfile(header, io.BytesIO(content))
+            else:  # addfile() refuses a header that claims a size
+                tar.offset += out.write(header.tobuf())
     return out.getvalue()
 
 

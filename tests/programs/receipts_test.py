@@ -18,7 +18,10 @@ import ("os"; "testing")
 var _ = os.Exit
 func TestSave(t *testing.T) { %s }
 """
-CTEST = 'add_test(save sh -c "%s")\nset_tests_properties(save PROPERTIES SKIP_RETURN_CODE 77)\n'
+# A newer ctest asks for io_uring, and a failure right after that refusal would be in doubt.
+CTEST = """add_test(save sh -c "sleep 0.2; %s")
+set_tests_properties(save PROPERTIES SKIP_RETURN_CODE 77)
+"""
 REST = "echo is up; exec sleep 1000"
 
 
@@ -88,7 +91,7 @@ class Runners(CompiledTest):
 
     @testing.needs("ctest", "go")
     def test_the_tests_within_a_command_of_ctest_keep_their_names(self):
-        self.write("CTestTestfile.cmake", "add_test(unit ./a.test -test.v)")
+        self.write("CTestTestfile.cmake", CTEST % "exec ./a.test -test.v")
         for body, name in (('t.Fatal("no")', "TestSave fails at a_test.go:4"),
                            ('panic("no")', "TestSave crashes at a_test.go:4"),
                            ("os.Exit(3)", "TestSave breaks off")):

@@ -36,11 +36,13 @@ class UnpackingTest(ContainerTest):
     @testing.needs("skopeo")
     def test_what_skopeo_writes(self):
         self.image(BASE, {"a": "new\n"}, {"a": "old\n"}, {"a": "new\n"})
+        # Without root, some versions of skopeo cannot unpack the files of root.
+        subprocess.run(["tar", "-xf", "image.tar", "--one-top-level"], cwd=self.folder, check=True)
         for number, (kind, *flags) in enumerate([
                 ["docker-archive"], ["oci-archive"], ["dir", "--format=v2s2"],
                 ["oci", "--dest-compress-format=zstd"]]):
             subprocess.run(["skopeo", "--insecure-policy", "copy", "-q", *flags,
-                            "oci-archive:image.tar", f"{kind}:copy {number}"],
+                            "oci:image", f"{kind}:copy {number}"],
                            cwd=self.folder, check=True)
             self.check_file(f"copy {number}")
         (self.folder / "a.tgz").write_bytes(gzip.compress((self.folder / "copy 0").read_bytes(), 1))
