@@ -100,17 +100,22 @@ CounterOps ops_needing_three_increments(int64_t last_invoke) {
   return ops;
 }
 
+// A search that has only its first state, in `start`.
+struct FirstStep {
+  explicit FirstStep(const CounterOps& ops) : space(ops, budget) { space.add_initial_state(start); }
+
+  const CheckOptions options{};
+  Budget budget{options};
+  StateSpace space;
+  Layer start;
+  Layer next;
+};
+
 // Tests whether three +1 increments can take the counter from 0 to 3 by time 10, if the third
 // starts at time `last_invoke`. Returns the number of solutions that the checker finds: 1 or 0.
 size_t count_solutions(int64_t last_invoke) {
-  const CounterOps ops = ops_needing_three_increments(last_invoke);
-  const CheckOptions options;
-  Budget budget(options);
-  StateSpace space(ops, budget);
-  Layer start;
-  Layer next;
-  next.clear();
-  space.add_initial_state(start);
+  FirstStep step(ops_needing_three_increments(last_invoke));
+  auto& [options, budget, space, start, next] = step;
   // First, pass `false`, which lets the search use only one of the increments. It finds nothing,
   // because a single +1 cannot take the counter from 0 to 3.
   space.expand_needed_unanswered(start, 0, false, next);
@@ -138,13 +143,8 @@ TEST(CheckerDirectedSteps, IncrementsFromOneValueToDifferentValuesAreAllTried) {
   ops.completed.push_back({.pre = 3, .post = 5, .invoke = 0, .ret = 20, .index = 1});
   ops.unanswered.push_back(
       {.delta = 3, .lower = kValueMin, .upper = kValueMax, .invoke = 0, .index = 2});
-  const CheckOptions options;
-  Budget budget(options);
-  StateSpace space(ops, budget);
-  Layer start;
-  Layer next;
-  next.clear();
-  space.add_initial_state(start);
+  FirstStep step(ops);
+  auto& [options, budget, space, start, next] = step;
   space.expand_needed_unanswered(start, 0, false, next);
   ASSERT_EQ(next.states.size(), 2u);
   EXPECT_EQ(next.states[0].value, 4);
